@@ -26,6 +26,8 @@ function dataOf(value: WithToJson): unknown {
   let copy = first
   for (let length = 0; length < CHAIN_LENGTH_MAX; length++) {
     const next = copy.toJSON()
+    if (length === 0 && first.toJSON !== value.toJSON && restoresFields(first, next))
+      throw new Error('its toJSON() has copied another toJSON, which restores fields: list the fields to send')
     if (!mayBeCopy(next, copy)) return next
     if (isSameData(next, copy, 0)) break
     copy = next
@@ -39,6 +41,15 @@ function dataOf(value: WithToJson): unknown {
 function mayBeCopy(data: unknown, source: object): data is WithToJson {
   if (typeof data !== 'object' || data === null || data === source || !hasToJson(data)) return false
   return hasObjectPrototype(data) || Object.getPrototypeOf(data) === Object.getPrototypeOf(source)
+}
+
+/** Whether `next` has a field that `first` lacks or masks, as when `first` is `{ ...user, password: undefined }`. */
+function restoresFields(first: object, next: unknown): boolean {
+  if (!hasObjectPrototype(first) || !hasObjectPrototype(next)) return false
+  return Object.entries(next as object).some(([key, item]) => {
+    const shown: unknown = Reflect.get(first, key)
+    return item !== undefined && Object(shown) !== shown && !Object.is(shown, item)
+  })
 }
 
 /** Compares class instances by identity, because they may differ in their private fields. */
