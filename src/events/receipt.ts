@@ -1,4 +1,5 @@
 /** The receipt of a published event, which lists who accepted the event and who missed it. */
+import type { DataSnapshot } from './data-snapshot.js'
 import type { Target } from './delivery.js'
 import { NO_GROUP } from './subscriptions/pattern-tree.js'
 
@@ -38,8 +39,8 @@ export class ReceiptBuilder {
   isAfterClose = false
   /** Whether the event was queued for so long that it is lost even if its subscriber has unsubscribed since. */
   isOverdue = false
-  /** Whether a failover may send the stored copy, because the caller of `publish` may have changed the data. */
-  mayUseCopy = false
+  /** The data as it was published, for a failover, because the caller of `publish` may have changed it since. */
+  snapshot: DataSnapshot | undefined
   /** The size of the event's encoded data, or 0 if the publisher has not encoded it. */
   dataBytes = 0
   /** The waits for slow nodes. Each has recorded its outcome when it resolves, and none rejects. */

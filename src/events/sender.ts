@@ -4,7 +4,6 @@
  */
 import type { Clock } from '../base/clock.js'
 import { Deadlines } from '../base/deadlines.js'
-import { tryOrUndefined } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import type { Rpc } from '../rpc/index.js'
 import { Backlogs, type QueuedEvent } from './backlogs/backlogs.js'
@@ -12,13 +11,11 @@ import { UnresponsiveNodes } from './backlogs/unresponsive-nodes.js'
 import {
   type DeliveryOutcome,
   deliver,
-  deliveryArgs,
   type PublishedEvent,
   restoreEvent,
   type StoredEvent,
   type Target,
 } from './delivery.js'
-import { isExactCopy } from './diagnostics/contract-check.js'
 import { type DropCounter, publicGroupName } from './diagnostics/drop-counter.js'
 import type { EventMemory } from './event-memory.js'
 import { DEFAULT_TIMEOUT_MS } from './event-options.js'
@@ -33,7 +30,8 @@ interface SenderParts extends MemberChoiceParts {
   readonly index: SubscriptionIndex
   readonly drops: DropCounter
   readonly memory: EventMemory
-  readonly hasOutgoingMiddleware: boolean
+  /** Whether local handlers get the published object itself. */
+  readonly isByReference: boolean
   readonly hasLeft: (node: string) => boolean
   readonly isClosed: () => boolean
   /** Returns the encoded copy of the event, and creates it on first use. Throws if the data is not serializable. */
@@ -44,8 +42,6 @@ interface SenderParts extends MemberChoiceParts {
 const OVERDUE_MS = 1_000
 /** Approximate memory of a pending delivery and its `publish`, without the event's data. */
 const DELIVERY_BYTES = 6_144
-/** Limits the copies of unanswered events, which no other budget counts. */
-const COPIED_BYTES_MAX = 8 * 2 ** 20
 const UNANSWERED = 'it has not answered yet'
 /** The reason in the receipt and the fault for an event that could not be queued. */
 export const BACKLOG_FULL = 'OVERLOADED: the node is unresponsive or too slow, and the queue of its events is full'
@@ -56,7 +52,6 @@ export class Sender {
   readonly #unresponsive: UnresponsiveNodes
   /** The queued deliveries of one event to many nodes share one decoded copy while any of them is in flight. */
   readonly #restored = new WeakMap<StoredEvent, WeakRef<PublishedEvent>>()
-  #copiedBytes = 0
 
   constructor(parts: SenderParts) {
     const { clock, memory } = parts
@@ -77,17 +72,10 @@ export class Sender {
     const { node } = to
     try {
       if (this.#mustQueue(node)) return await this.#enqueue(builder, published, to)
-      const copy = builder.mayUseCopy ? this.#copyFor(to, published) : published
-      const args = deliveryArgs(isExactCopy(copy, published) ? published : copy, to.groups)
-      const reply = deliver(this.#parts.rpc, published, to, args)
+      const reply = deliver(this.#parts.rpc, published, to)
       const outcome = await this.#unresponsive.wait(node, reply, builder.dataBytes + DELIVERY_BYTES)
       if (outcome !== undefined) return this.#settle(builder, published, to, outcome)
       builder.missed.push(...unanswered(to))
-      const isCopied = this.#tryKeepCopy(published, reply)
-      // Middleware may depend on what a copy loses, such as a class by which it redacts the data.
-      builder.mayUseCopy ||= !this.#parts.hasOutgoingMiddleware || isExactCopy(this.#copyFor(to, published), published)
-      // The pending call may be retried. Middleware may still be editing its data, which must then stay in place.
-      if (isCopied && !this.#parts.hasOutgoingMiddleware) args[1] = this.#copyFor(to, published).data
       void reply
         .then((late) => this.#settle(builder, published, to, late))
         .catch((error: unknown) => builder.unsent.push({ ...to, error }))
@@ -97,21 +85,10 @@ export class Sender {
     }
   }
 
-  /** Stores an unanswered event before `publish` resolves, because the event may have to be sent again. */
-  #tryKeepCopy(published: PublishedEvent, reply: Promise<unknown>): boolean {
-    if (this.#copiedBytes >= COPIED_BYTES_MAX) return false
-    const size = tryOrUndefined(() => this.#parts.store(published).size) ?? 0
-    const release = (): number => (this.#copiedBytes -= size)
-    this.#copiedBytes += size
-    reply.then(release, release)
-    return size > 0
-  }
-
-  /** Returns the stored copy of the event, if any. A local handler gets the original, because a copy loses its classes. */
-  #copyFor(to: Target, published: PublishedEvent): PublishedEvent {
-    const { stored } = published
-    if (stored === undefined || to.node === this.#parts.node) return published
-    return tryOrUndefined(() => this.#restore(stored, to)) ?? published
+  /** Returns the event as it was published, for a failover to `node`. */
+  #asPublished({ snapshot }: ReceiptBuilder, published: PublishedEvent, node: string): PublishedEvent {
+    const getsOriginal = this.#parts.isByReference && node === this.#parts.node
+    return snapshot === undefined || getsOriginal ? published : { ...published, data: snapshot() }
   }
 
   /** Reports the deliveries that could not be sent as lost, when it is too late for `publish` to reject. */
@@ -125,7 +102,7 @@ export class Sender {
     }
   }
 
-  /** Events for this node itself are never queued, because their data does not have to be serializable. */
+  /** Events for this node itself are never queued, because with `local: 'reference'` their data need not be serializable. */
   #mustQueue(node: string): boolean {
     const isStalled = this.#unresponsive.has(node) || this.backlogs.isStalled(node)
     if (!isStalled && !this.#unresponsive.isAtLimit(node) && !this.backlogs.mustKeepOrder(node)) return false
@@ -175,7 +152,7 @@ export class Sender {
     }
   }
 
-  /** The copy for a group is not shared, because it can fail over to a local handler, which may modify the data. */
+  /** The copy for a group is not shared, because it can fail over to a handler that gets it by reference. */
   #restore(stored: StoredEvent, { groups }: Target): PublishedEvent {
     const { codec } = this.#parts.rpc
     if (groups.some((group) => group !== NO_GROUP)) return restoreEvent(codec, stored)
@@ -220,7 +197,8 @@ export class Sender {
     const failovers = refused.map((group) => {
       const next = chooseMember(this.#parts, this.#untriedMembers(event, group, to), published.localFirst)
       if (next === undefined) return miss(group)
-      return this.send(builder, published, { node: next, groups: [group], refusedBy: tried })
+      const target = { node: next, groups: [group], refusedBy: tried }
+      return this.send(builder, this.#asPublished(builder, published, next), target)
     })
     await Promise.all(failovers)
   }

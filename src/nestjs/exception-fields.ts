@@ -1,5 +1,5 @@
 /**
- * Carries the fields of Nest's exceptions inside a response to another node. The codec sends only an error's name,
+ * Carries the fields of Nest's exceptions inside a response. The codec sends only an error's name,
  * message, code, data and cause, but Nest applications read fields such as `status`. These fields travel as JSON in the
  * error's `data`, as they would over Nest's TCP transport. Other errors are left alone, because their fields can hold
  * secrets.

@@ -243,8 +243,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
     const call = currentCall()
     if (call === undefined) throw new Error(`the handler of '${pattern}' was invoked outside of a shoal call`)
     const context = new ShoalContext([call, pattern, delivery])
-    // A local caller gets the exception itself.
-    const replace = canUnpack && call.caller.node !== this.#handle.node.name ? packException : unchanged
+    const replace = canUnpack ? packException : unchanged
     const begin = this.onProcessingStartHook ?? ((_id, _context, done) => done()) // Nest 11.0 has no hooks
     return new Promise((resolve, reject) => {
       const work = async (): Promise<void> => {

@@ -122,8 +122,8 @@ it('a registered Decimal keeps its class and digits as an argument and as a resu
   expect(await run('types')).toEqual([everywhere({ total: '18014398509481986.02', isDecimal: true })])
 })
 
-it('a remote call drops the operators of a Sequelize filter, and runs toJSON outside the call', async () => {
+it('a filter with an operator of Sequelize is refused, and the toJSON of a result sees its call', async () => {
   expect(await run('mistakes')).toMatchObject([
-    { local: { matches: 1 }, remote: { matches: 2, profile: { seesCall: false } } },
+    everywhere({ matches: 'INVALID_ARGUMENT', plainMatches: 1, profile: { seesCall: true } }),
   ])
 })

@@ -5,7 +5,7 @@
  * validates its own output and sends the paths that fail, and the subscriber ignores issues at those paths. Both sides
  * check a sample of the events, which limits the CPU time.
  */
-import { type ShoalError, tryOrUndefined } from '../../base/errors.js'
+import type { ShoalError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { createFault } from '../../base/faults.js'
 import { describe, pathText } from '../../base/names.js'
@@ -16,7 +16,7 @@ import { schemaFaults } from '../../base/schema-faults.js'
 import { TokenBucket, type TokenRate } from '../../base/token-bucket.js'
 import { isSameMajor } from '../../base/versions.js'
 import { type ContractEvent, checkEventData, type PayloadCodec } from '../../rpc/index.js'
-import type { ContractStamp, PublishedEvent } from '../delivery.js'
+import type { ContractStamp } from '../delivery.js'
 import { decodeData, encodeData } from '../event-data.js'
 
 interface StampedData {
@@ -31,12 +31,6 @@ const STAMP_TEXT_MAX = 512
 
 export function tryParseStamp(value: unknown): ContractStamp | undefined {
   return Array.isArray(value) ? [textOf(value[0]), textOf(value[1])] : undefined
-}
-
-/** Returns whether `copy` is a separate event whose data has the same values and classes as the original's. */
-export function isExactCopy(copy: PublishedEvent, original: PublishedEvent): boolean {
-  if (copy === original) return false
-  return tryOrUndefined(() => builtinModule('node:util').isDeepStrictEqual(copy.data, original.data)) ?? false
 }
 
 function textOf(value: unknown): string | null {

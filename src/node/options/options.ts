@@ -150,10 +150,9 @@ export interface NodeOptions extends AdmissionHooks {
    */
   readonly useOutgoing?: readonly OutgoingMiddleware[]
   /**
-   * How values are passed in calls to services on the same node. `reference` passes the objects themselves. This is
-   * fast, but caller and handler share the objects, and values that are not serializable (functions, class instances)
-   * are accepted. `clone` copies and rejects values as a remote call does. Default `reference`.
-   * The handler starts in an empty async context in both modes.
+   * How values are passed in calls and events within this node. `clone` copies and refuses values as a remote call does.
+   * `reference` passes the objects themselves, which is faster and accepts any value. Caller and handler then share the
+   * objects, and the caller must not change arguments before the call has ended. Default `clone`.
    */
   readonly local?: 'reference' | 'clone'
   /**

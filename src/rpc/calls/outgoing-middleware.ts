@@ -22,6 +22,7 @@ const GRACE_MS = 100
 export interface OutgoingContext {
   readonly service: string
   readonly method: string
+  /** The caller's own objects. If middleware reads this property, the call sends them as they are at `next()`. */
   readonly args: readonly unknown[]
   /**
    * The headers that will be sent: the inherited headers, the call's own headers, and any that middleware has set so
@@ -113,6 +114,7 @@ export function runOutgoing(chain: OutgoingChain, call: Call, make: MakeCall): P
       if (isSettled) closeStreams(value)
       else end(value)
     }, fail)
+    call.sent.capture() // The caller continues now, even if middleware has not called `next()` yet.
   })
 }
 
@@ -127,6 +129,7 @@ class OutgoingCallContext implements OutgoingContext {
   readonly #call: Call
   readonly #now: () => number
   #headers: Headers | undefined
+  #mayHaveChangedArgs = false
   #isSent = false
 
   constructor(call: Call, now: () => number) {
@@ -144,6 +147,7 @@ class OutgoingCallContext implements OutgoingContext {
   }
 
   get args(): readonly unknown[] {
+    this.#mayHaveChangedArgs = true
     return this.#call.args
   }
 
@@ -174,6 +178,7 @@ class OutgoingCallContext implements OutgoingContext {
 
   send(): Call {
     this.#isSent = true
+    if (this.#mayHaveChangedArgs) this.#call.sent.replace(this.#call.args)
     return this.#headers === this.#call.headers ? this.#call : { ...this.#call, headers: this.#headers }
   }
 }

@@ -138,7 +138,7 @@ export class SentOneWayCalls {
     this.unconfirmed.set(call.id, call)
     this.unconfirmedId = call.id
     // A fragmented request is not remembered, because it would retain too much memory.
-    if (call.readArgs === undefined) return
+    if (call.isFragmented) return
     if (this.unconfirmed.size * (CALL_BYTES + call.payloadBytes) > RECENT_BYTES_MAX) {
       const name = nameOf(call.request)
       if (!this.#standIns.has(name)) this.#standIns.set(name, call)
@@ -168,7 +168,7 @@ export class SentOneWayCalls {
     if (this.unconfirmed.has(id)) this.unconfirmed.set(id, undefined)
     for (const calls of rings) delete calls[id % RING_SIZE]
     const error = withoutStack(() => new RpcError(code, message, { executed, node: call.node }))
-    call.request.onRefused?.(error, (call.id === id && call.readArgs) || refuseToResend)
+    call.request.onRefused?.(error, call.id === id)
     return true
   }
 
@@ -177,10 +177,6 @@ export class SentOneWayCalls {
     for (const id of this.unconfirmed.keys())
       if (lastAcceptedId === 0 || isLaterId(id, lastAcceptedId)) this.refuse(id, head)
     // An accepted call may have overtaken a fragmented one, whose refusal then arrives before the next pong.
-    if ([...this.unconfirmed.values()].every((call) => !call || call.readArgs)) this.confirm(this.unconfirmedId)
+    if ([...this.unconfirmed.values()].every((call) => call?.isFragmented !== true)) this.confirm(this.unconfirmedId)
   }
-}
-
-function refuseToResend(): never {
-  throw new Error('the arguments of this call were not saved')
 }

@@ -1,4 +1,4 @@
-/** Sends a Sequelize filter, and returns a value whose `toJSON` reads the call, as the guide warns against. */
+/** Sends a Sequelize filter, and returns a value whose `toJSON` reads the call. */
 import { Op } from 'sequelize'
 import { currentCall } from 'shoal'
 import { sequelize } from './orms.mjs'
@@ -18,7 +18,8 @@ await provider.provide('users', {
   profile: async () => new Profile(),
 })
 await compare(provider, await startCaller(provider, 'users'), async (caller) => ({
-  matches: await caller.remote('users', 'count', [{ [Op.or]: [{ name: 'Ada' }] }]),
+  matches: await caller.remote('users', 'count', [{ [Op.or]: [{ name: 'Ada' }] }]).catch((error) => error.code),
+  plainMatches: await caller.remote('users', 'count', [{ name: 'Ada' }]),
   profile: await caller.remote('users', 'profile', []),
 }))
 await orm.close()

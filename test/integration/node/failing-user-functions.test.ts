@@ -386,6 +386,8 @@ const SCENARIOS: Record<string, Scenario> = {
 const EXEMPT: Record<string, string> = {
   'CloseOnSignalOptions.afterClose': 'It needs a signal, so the tests of signals cover it in a process.',
   'CloseOnSignalOptions.drainEventStreams': 'It needs a signal, so web-server-responses.test.ts covers it.',
+  'Database.query': 'The tests in unit/keyed cover it.',
+  'HeaderCollection.forEach': 'It belongs to a Headers or Map object.',
   'KeyedLoadSaveOptions.load': 'The tests in unit/keyed cover it.',
   'KeyedLoadSaveOptions.save': 'The tests in unit/keyed cover it.',
   'ObservableLike.addCallback': 'shoal never calls it.',

@@ -12,6 +12,7 @@ import { type Random, randomInt, seededRandom } from '../../../src/base/random.j
 import { Peers } from '../../../src/rpc/channel/peers.js'
 import { HostileInputs, type RpcSamples } from '../../support/network/hostile-inputs.js'
 import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.js'
+import { serialize } from '../../support/rpc/sent-arguments.js'
 import { transportOf } from '../../support/rpc/transport.js'
 import { TEST_SEED } from '../../support/suite-size.js'
 import { until } from '../../support/until.js'
@@ -138,7 +139,7 @@ async function recordRpc(): Promise<RpcSamples> {
   const candidate = { node: 'target', bootId, address: `127.0.0.1:${port}`, local: false }
   const base = { service: LOOP.service, method: 'who', headers: { a: 'b' }, signal: undefined, cast: false }
   for (const args of [[1], [{ text: 'x'.repeat(300), list: [1, { deep: [new Date(), 12n ** 30n] }] }]]) {
-    await peers.attempt(candidate, { ...base, args, deadlineAt: performance.now() + 30_000 })
+    await peers.attempt(candidate, { ...base, args, sent: serialize(args), deadlineAt: performance.now() + 30_000 })
   }
   await peers.close()
   proxy.close()

@@ -8,6 +8,7 @@ const ENTRY_POINTS = ['shoal', 'http', 'keyed', 'nestjs', 'once', 'socketIo', 's
 
 /** Exported types with function members that shoal implements, and the application only calls. */
 const IMPLEMENTED_BY_SHOAL = new Set([
+  'AlarmContext',
   'CallContext',
   'CallTrace',
   'Client',

@@ -6,6 +6,7 @@
 import { getEventListeners } from 'node:events'
 import { serveRequests } from '../../../harness/serve-requests.js'
 import { Peers } from '../../../src/rpc/channel/peers.js'
+import { serialize } from './sent-arguments.js'
 import { newServer, transportOf } from './transport.js'
 
 export interface CountsPlan {
@@ -82,6 +83,7 @@ async function call(argument: number, signal: AbortSignal | undefined): Promise<
     service: 'test',
     method: 'echo',
     args: [argument],
+    sent: serialize([argument]),
     deadlineAt: performance.now() + 60_000,
     headers: undefined,
     signal,

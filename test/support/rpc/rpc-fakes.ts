@@ -1,4 +1,5 @@
 /** Fakes for the dependencies of the calling functions: scripted attempts, a directory and a manual clock. */
+
 import { systemClock } from '../../../src/base/clock.js'
 import { type CallErrorCode, type Executed, RpcError } from '../../../src/base/errors.js'
 import { asUnresponsive } from '../../../src/rpc/api/call-failure.js'
@@ -13,6 +14,7 @@ import { UnreachableNodes } from '../../../src/rpc/channel/unreachable-nodes.js'
 import { runInCall } from '../../../src/rpc/serving/current-call.js'
 import { type CallSource, IncomingCall } from '../../../src/rpc/serving/incoming-call.js'
 import { rejection } from '../nodes/test-nodes.js'
+import { serialize, withSent } from './sent-arguments.js'
 
 export function candidate(node: string, local = false, version?: string): Candidate {
   return { node, bootId: `boot-${node}`, address: `${node}:1`, local, version }
@@ -24,7 +26,7 @@ export function newLoad(): MethodHealth {
 }
 
 export function callRequest(changes: Partial<CallRequest> = {}): CallRequest {
-  return {
+  return withSent({
     service: 'users',
     method: 'get',
     args: ['42'],
@@ -33,7 +35,7 @@ export function callRequest(changes: Partial<CallRequest> = {}): CallRequest {
     signal: undefined,
     cast: false,
     ...changes,
-  }
+  })
 }
 
 /** The call `users.get('42')` of the node 'web', with a deadline at 1,000. */
@@ -131,6 +133,7 @@ export function newCaller({
     unreachable: new UnreachableNodes(() => {}),
     random: Math.random,
     clock,
+    serialize,
     instrumentation: new CallInstrumentation(now, undefined),
     ...parts,
   })

@@ -1,4 +1,5 @@
 /** Callers and callees of the rpc transport on real sockets, with a dispatcher that the test scripts. */
+
 import { createServer, type Server, type Socket } from 'node:net'
 import type { CallErrorCode, Executed } from '../../../src/base/error-codes.js'
 import type { RpcError } from '../../../src/base/errors.js'
@@ -13,6 +14,7 @@ import { encodeWelcome } from '../../../src/rpc/wire/hello.js'
 import type { RpcLimits } from '../../../src/rpc/wire/limits.js'
 import { bodyOf } from './scripted-callee.js'
 import { ScriptedServices } from './scripted-services.js'
+import { withSent } from './sent-arguments.js'
 import { rawFrame } from './session-pair.js'
 import { newServer, transportOf } from './transport.js'
 
@@ -139,7 +141,7 @@ export function welcomeFrame(): Uint8Array {
 }
 
 export function request(method: string, args: readonly unknown[] = [], change: Partial<CallRequest> = {}): CallRequest {
-  return {
+  return withSent({
     service: 'test',
     method,
     args,
@@ -148,7 +150,7 @@ export function request(method: string, args: readonly unknown[] = [], change: P
     signal: undefined,
     cast: false,
     ...change,
-  }
+  })
 }
 
 /** How a call failed, as `[code, executed, message]`; a call that succeeds fails the test. */

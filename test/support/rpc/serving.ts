@@ -1,9 +1,11 @@
 /** Provides the service 'users' on a node 'n1', and calls it either as a connection does or locally. */
+
 import { type Clock, systemClock } from '../../../src/base/clock.js'
 import { Deadlines } from '../../../src/base/deadlines.js'
 import type { ShoalError } from '../../../src/base/errors.js'
 import type { CallRequest, CancelReason, Outcome } from '../../../src/rpc/api/call-request.js'
 import type { MethodHealth } from '../../../src/rpc/balancing/method-health.js'
+import { PlainCodec } from '../../../src/rpc/codec/codec.js'
 import type { IncomingCall } from '../../../src/rpc/serving/incoming-call.js'
 import { LocalCalls, type LocalPassing } from '../../../src/rpc/serving/local-calls.js'
 import type { Provided } from '../../../src/rpc/serving/provided.js'
@@ -49,7 +51,14 @@ export class Serving {
     this.services = new Services({ ...own, exposeStacks, use: nodeUse, authorize, onFault })
     this.services.provide('users', { methods, admission: () => 'running', ...provided })
     const address = (): string => '127.0.0.1:9'
-    this.#local = new LocalCalls({ services: this.services, deadlines, node: 'n1', address, passing })
+    this.#local = new LocalCalls({
+      services: this.services,
+      deadlines,
+      node: 'n1',
+      address,
+      passing,
+      codec: new PlainCodec(),
+    })
     this.close = () => {
       this.#local.close()
       deadlines.close()

@@ -20,6 +20,7 @@ import { FRAME_BYTES_MAX, type RpcLimits, resolveRpcLimits } from '../../../src/
 import { Memory } from '../../../src/rpc/wire/memory.js'
 import { Slabs } from '../../../src/rpc/wire/slabs.js'
 import { type ArrivedCall, ScriptedServices } from './scripted-services.js'
+import { withSent } from './sent-arguments.js'
 
 export interface StartedCall {
   readonly call: RemoteAttempt
@@ -206,7 +207,7 @@ export class SessionPair {
   }
 
   start(request: Partial<CallRequest> = {}, now = 0): StartedCall {
-    const base: CallRequest = {
+    const base = {
       service: 'users',
       method: 'get',
       args: [1],
@@ -217,7 +218,7 @@ export class SessionPair {
     }
     const owner = { begun: () => {}, settled: () => {}, runBatched: (end: () => void) => end() }
     const started: StartedCall = {
-      call: new RemoteAttempt({ node: 'n2', bootId: 'b2' }, { ...base, ...request }, owner),
+      call: new RemoteAttempt({ node: 'n2', bootId: 'b2' }, withSent({ ...base, ...request }), owner),
     }
     started.call.headers = request.headers
     started.call.setResolvers(
@@ -256,7 +257,7 @@ export function creditBody(items: number, bytes: number): Uint8Array {
 }
 
 /** The hello of the caller `n1`. */
-export function helloFrame(features = OWN_FEATURES): Uint8Array {
+export function helloFrame(features: number = OWN_FEATURES): Uint8Array {
   const writer = new ByteWriter(256)
   encodeHello(writer, {
     cluster: 'c',
@@ -274,7 +275,7 @@ export function helloFrame(features = OWN_FEATURES): Uint8Array {
 }
 
 /** The welcome of the callee `n2`. */
-export function welcomeFrame(features = OWN_FEATURES): Uint8Array {
+export function welcomeFrame(features: number = OWN_FEATURES): Uint8Array {
   const writer = new ByteWriter(256)
   encodeWelcome(writer, { protocol: 1, features, frameBytesMax: FRAME_BYTES_MAX, node: 'n2', bootId: 'b2' })
   return rawFrame(FrameKind.welcome, 0, writer.bytes.slice(0, writer.length))

@@ -30,10 +30,11 @@ export interface Shop extends AsyncDisposable {
 /** A caller `a0` and the given instances of `shop`. The first letter of a name is its zone, if there are zones. */
 export async function cluster(
   instances: readonly string[],
-  { hasZones = true }: { hasZones?: boolean } = {},
+  { hasZones = true, local = 'clone' }: { hasZones?: boolean; local?: 'clone' | 'reference' } = {},
 ): Promise<Shop> {
   const net = createTestNetwork({ seed: 1, latencyMs: 1 })
-  const start = (name: string): Promise<ShoalNode> => net.node({ name, ...(hasZones && { zone: name.charAt(0) }) })
+  const start = (name: string): Promise<ShoalNode> =>
+    net.node({ name, local, ...(hasZones && { zone: name.charAt(0) }) })
   const caller = await start('a0')
   const shop: Shop = {
     net,

@@ -12,6 +12,8 @@ class Order {
   }
 }
 
+const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
+
 let net: TestNetwork
 let publisher: ShoalNode
 let received: Order[]
@@ -75,7 +77,9 @@ it('an event that is sent to its node again after publish has resolved carries t
   expect(received).toMatchObject([{ state: 'published' }])
 })
 
-it('an event that fails over to a local handler keeps its class', async () => {
+it("an event that fails over to a local handler keeps its class with local: 'reference'", async () => {
+  publisher = await net.node({ local: 'reference' })
+  publisher.on('fault', () => {})
   await subscribe(publisher)
   await failOver(10)
   for (const order of received) expect(order).toBeInstanceOf(Order)
@@ -113,11 +117,28 @@ it('plain data that fails over through client middleware arrives as it was publi
   expect(new Set(await failOver(10))).toEqual(new Set(['published']))
 })
 
-it('a publisher copies only 8 MiB of unanswered events, and frees that budget after their failover', async () => {
+it('every event of a burst of 30 MiB fails over as it was published', async () => {
   await subscribe(await net.node())
-  const states = await failOver(30, new Uint8Array(2 ** 20))
-  expect(states.filter((state) => state === 'published')).toHaveLength(8)
-  expect(states).toContain('changed')
-  received = []
-  expect(new Set(await failOver(10))).toEqual(new Set(['published']))
+  expect(new Set(await failOver(30, new Uint8Array(2 ** 20)))).toEqual(new Set(['published']))
+})
+
+it('an event that a member refuses fails over as it was published, although publish was not awaited', async () => {
+  let refusals = 0
+  await subscribe(await net.node({ authorize: () => ++refusals < 0, logger: SILENT }))
+  await subscribe(await net.node())
+  const order = new Order()
+  const publishing = Array.from({ length: 10 }, () => publisher.publish('orders.changed', order))
+  order.state = 'changed'
+  await net.run(Promise.all(publishing))
+  expect(refusals).toBeGreaterThan(0)
+  expect(received.map(({ state }) => state)).toEqual(new Array(10).fill('published'))
+})
+
+it('an event that waits for a new local subscription arrives as it was published', async () => {
+  const subscribing = publisher.subscribe('orders.changed', (order) => void received.push(order as Order))
+  const order = new Order()
+  const publishing = publisher.publish('orders.changed', order)
+  order.state = 'changed'
+  await net.run(Promise.all([subscribing, publishing]))
+  expect(received).toMatchObject([{ state: 'published' }])
 })

@@ -57,6 +57,8 @@ it('an event at the limit of nesting reaches either all subscribers or none', as
 })
 
 it('publish resolves if a local subscriber has the event and the failover of another group cannot be sent', async () => {
+  shop = await net.node({ local: 'reference' })
+  shop.on('fault', () => {})
   await subscribe(shop)
   await subscribe(shop, { group: 'scan', maxInFlight: 1 })
   await subscribe(worker, { group: 'scan' })

@@ -11,12 +11,17 @@ beforeEach(() => {
 })
 afterEach(() => net.close())
 
-async function serve(contract: Contract, handlers: object | undefined, options: GatewayOptions = {}) {
+async function serve(
+  contract: Contract,
+  handlers: object | undefined,
+  options: GatewayOptions = {},
+  local: 'clone' | 'reference' = 'clone',
+) {
   const faults: Error[] = []
   const logged: string[] = []
   const ignore = (): void => {}
   const error = (...record: unknown[]): void => void logged.push(JSON.stringify(record))
-  const node = await net.node({ name: 'inner', logger: { debug: ignore, info: ignore, warn: ignore, error } })
+  const node = await net.node({ name: 'inner', local, logger: { debug: ignore, info: ignore, warn: ignore, error } })
   node.on('fault', (fault) => isShoalError(fault, 'REQUEST_FAILED') && faults.push(fault))
   if (handlers !== undefined) await node.provide(contract, handlers as never)
   const gateway = createGateway(node, [contract], options)
@@ -142,7 +147,7 @@ describe('the detail of a listed error', () => {
 
   it('is replaced by a 500 if the data of the error has no JSON form', async () => {
     const data = { toJSON: () => expect.unreachable('no JSON') }
-    const { ask, faults } = await serve(Shop, { it: throwing(Shop.errors.NO_ORDER(data)) })
+    const { ask, faults } = await serve(Shop, { it: throwing(Shop.errors.NO_ORDER(data)) }, {}, 'reference')
     expect((await ask()).status).toBe(500)
     expect(faults).toMatchObject([{ message: expect.stringContaining('no JSON') }])
   })

@@ -62,11 +62,11 @@ describe('class instances in a Set or a Map', () => {
     expect(seen).toStrictEqual([orderOf({ sku: 'mug' })])
   })
 
-  it('keep their class for a handler on the same node', async () => {
+  it('reach a handler on the same node as plain objects too', async () => {
     const seen: unknown[] = []
     await serve({ handle: (items: Set<Item>) => seen.push(...items) })
     await emit(local, new Set([new Item()]))
-    expect(seen).toEqual([expect.any(Item)])
+    expect(seen).toStrictEqual([{ sku: 'mug' }])
   })
 
   it('are rejected if they contain themselves', async () => {
@@ -214,17 +214,20 @@ describe('an exception inside a response', () => {
     expect(await ask(client)).toStrictEqual(JSON.parse(JSON.stringify(errors)))
   })
 
-  it('reaches a local client inside a circular response', async () => {
+  it("reaches a local client inside a circular response with local: 'reference'", async () => {
+    node = await net.node({ local: 'reference' })
+    local = new ShoalClient({ node })
     const order = { error: new ConflictException(), items: [] as object[] }
     order.items.push(...Array.from({ length: 100 }, () => ({ order })))
     await serveValue(() => order)
-    expect((await ask(local)).items[99].order.error).toBe(order.error)
+    const { error } = (await ask(local)).items[99].order
+    expect([error instanceof ConflictException, error.getStatus()]).toEqual([true, 409])
   })
 
-  it('is the same object for a local client, and an ordinary error for a caller without Nest', async () => {
+  it('has its fields for a local client, and is an ordinary error for a caller without Nest', async () => {
     const conflict = new ConflictException()
     await serveValue(() => conflict)
-    expect(await ask(local)).toBe(conflict)
+    expect(await ask(local)).toMatchObject({ status: 409, response: conflict.getResponse() })
     const stream = (await remote.connect()).streamCb('orders', 'get$', [1])
     const { value } = await net.run(stream[Symbol.asyncIterator]().next())
     expect([value instanceof Error, Object.keys(value as object)]).toEqual([true, []])

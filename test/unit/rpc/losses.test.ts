@@ -1,6 +1,5 @@
 /** A node reports the one-way calls and event handlers that it loses, and nothing else. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { runGuarded } from '../../../src/base/promises.js'
 import type { ShoalNode } from '../../../src/index.js'
 import type { RemoteAttempt } from '../../../src/rpc/channel/attempt.js'
 import { SentOneWayCalls } from '../../../src/rpc/channel/pending-calls.js'
@@ -139,15 +138,11 @@ describe('a burst of unconfirmed one-way calls', () => {
   it('is not kept in memory as a whole, but each refused call is reported, and none with the arguments of another', () => {
     const sent = new SentOneWayCalls()
     const resent: unknown[] = []
-    const onRefused = vi.fn((_: Error, readArgs: () => unknown) =>
-      runGuarded(
-        () => resent.push(readArgs()),
-        () => {},
-      ),
-    )
-    const request = { service: 'mail', method: 'send', onRefused }
-    for (let id = 1; id <= 6_000; id++)
-      sent.add({ id, request, payloadBytes: 10_000, readArgs: () => id } as unknown as RemoteAttempt)
+    const onRefused = vi.fn((id: number, canResend: boolean) => canResend && resent.push(id))
+    for (let id = 1; id <= 6_000; id++) {
+      const request = { service: 'mail', method: 'send', onRefused: (_: Error, can: boolean) => onRefused(id, can) }
+      sent.add({ id, request, payloadBytes: 10_000 } as unknown as RemoteAttempt)
+    }
     expect(new Set(sent.unconfirmed.values()).size).toBeLessThan(2_000)
     sent.failAfter(10, { code: 'UNAVAILABLE', executed: 'no', message: 'the node is shutting down' })
     expect(onRefused).toHaveBeenCalledTimes(5_990)
@@ -171,6 +166,17 @@ describe('a node that closes', () => {
     expect(faults).toMatchObject([{ code: 'SERVICE_FAILED', reason: 'handlers-cut-off', cause }])
     expect(faults[0]?.message).toContain('mail.hang (5), event order.placed (1)')
     expect(lossesOf(mailer)).toEqual({ 'cut-off-event': 1, 'cut-off-one-way': 5 })
+  })
+
+  it.each([1, 2])('counts a local one-way call that has not begun only once, with %i instances', async (count) => {
+    net = createTestNetwork()
+    const node = await net.node({ authorize: ({ service }) => service !== 'jobs' || new Promise(() => {}) })
+    node.on('fault', () => {})
+    for (const each of count === 1 ? [node] : [node, await net.node()]) await each.provide('jobs', { run() {} })
+    await net.settled()
+    await net.run(node.callCb('jobs', 'run', [], { oneWay: true }))
+    await net.run(node.close())
+    expect(Object.values(lossesOf(node))).toEqual([1])
   })
 
   it('names at most ten handlers', async () => {

@@ -90,10 +90,13 @@ it('an object whose toJSON() returns a copy with the same method is written as t
   expect(toJson(entity)).toBe('{"id":"1"}')
 })
 
-it.each(['text/plain; charset=utf-8', 'application/xml'])('a %s route sends a local decimal as JSON', async (type) => {
-  const respond = await start(type, false, true)
-  expect((await respond(new Box('1.50'))).slice(0, 2)).toEqual(['application/json "1.50"', `${type} "1.50"\n`])
-})
+it.each(['text/plain; charset=utf-8', 'application/xml'])(
+  'a %s route sends a local decimal like a remote one',
+  async (type) => {
+    const [local, remote] = [await start(type, false, true), await start(type)]
+    expect(await local(new Box('1.50'))).toEqual(await remote(new Box('1.50')))
+  },
+)
 
 it('toJSON() is not applied to its own result', () => {
   const entity = {

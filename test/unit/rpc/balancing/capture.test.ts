@@ -77,7 +77,7 @@ describe('a call that works on the local instance', () => {
   })
 
   it('stays local if its arguments cannot be sent, even while the local instance is slow', async () => {
-    await using shop = await cluster(['a0', 'a1'])
+    await using shop = await cluster(['a0', 'a1'], { local: 'reference' })
     await shop.traffic({ ms: 500 })
     shop.work = (node) => shop.net.sleep(node === 'a0' ? 1_000 : 10)
     expect(share(await shop.traffic({ ms: 3_000 }), 'a1')).toBeGreaterThan(0.5)

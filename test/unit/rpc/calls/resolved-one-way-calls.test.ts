@@ -114,20 +114,8 @@ describe('a local call that another instance could take', () => {
     return { send, received }
   }
 
-  it('encodes only the start of a large argument, and is still resent', async () => {
-    const { send, received } = await start('reference')
-    let encoded = 0
-    const toJSON = (): string => `${encoded++}`.padEnd(1_000)
-    // The first calls of a method are encoded to check that they are serializable.
-    for (let i = 0; i < 20; i++) await send([]).then(() => net.advance(10_000))
-    await send(Array.from({ length: 2_000 }, () => ({ toJSON })))
-    expect(encoded).toBeLessThan(300)
-    await net.advance(1_000)
-    expect(received.at(-1)).toHaveLength(2_000)
-  })
-
   it.each([
-    ['reference', 130_000],
+    ['reference', 1_000_000],
     ['clone', 1_000_000],
   ] as const)('is resent with its original argument (%s, %i bytes)', async (local, size) => {
     const { send, received } = await start(local)

@@ -7,7 +7,6 @@ import { randomInt, seededRandom } from '../../../../src/base/random.js'
 import { createGateway } from '../../../../src/http/index.js'
 import { type DeadLetter, defineService, method, stream } from '../../../../src/index.js'
 import { ApplicationTypes, RevivalError } from '../../../../src/rpc/codec/application-types.js'
-import { findChangedType } from '../../../../src/rpc/codec/changed-type.js'
 import { MsgpackCodec, type PayloadCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import { Extension } from '../../../../src/rpc/codec/extensions.js'
 import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.js'
@@ -229,17 +228,4 @@ it('a codec warns once about an unregistered class that has a registered name', 
   expect(warn).not.toHaveBeenCalled()
   expect(codec.decode(codec.encode([new copy.Money(), new copy.Money()], 'value'))).toEqual(['1', '1'])
   expect(warn.mock.calls).toMatchObject([[{ code: 'NOT_SENDABLE', message: expect.stringContaining('types.Money') }]])
-})
-
-it('the check of local calls compares the data of an application type, and ignores its caches', () => {
-  class Price {
-    amount: unknown = new Decimal(1)
-    cache: unknown = {}
-    toJSON() {
-      return { amount: this.amount }
-    }
-  }
-  const changeTo = (fields: object) => findChangedType(new Price(), Object.assign(new Price(), fields), 'result')
-  expect(changeTo({ cache: null })).toBeUndefined()
-  expect(changeTo({ amount: '1' })).toContain('result.amount is an instance of Decimal')
 })

@@ -32,7 +32,7 @@ describe('a node', () => {
     tailReads = 0
     net = createTestNetwork()
     caller = await net.node({ name: 'caller' })
-    provider = await net.node({ name: 'provider', local: 'clone' })
+    provider = await net.node({ name: 'provider' })
     provider.on('fault', () => {})
     await provider.provide('reports', {
       take: () => {},
@@ -85,18 +85,16 @@ describe('a node', () => {
     }
   })
 
-  it.each([
-    [2_000, 1],
-    [4_000, 0],
-  ])(
-    'encodes %i rows only once, and at most 64 MiB of them, while it waits for a connection',
-    async (length, tails) => {
+  it.each(['waits for a connection', 'has a connection', 'is local'])(
+    'encodes oversized arguments only once if the call %s',
+    async (kind) => {
       let headReads = 0
       const head = Object.defineProperty({}, 'page', { enumerable: true, get: () => ++headReads })
-      const client = await net.client()
-      const error = await net.run(rejection(client.stub<Reports>('reports').take([head, ...rows(length)])))
+      const reports = (kind === 'is local' ? provider : await net.client()).stub<Reports>('reports')
+      if (kind === 'has a connection') await net.run(reports.take([]))
+      const error = await net.run(rejection(reports.take([head, ...rows()])))
       expect(error).toMatchObject({ code: 'TOO_LARGE', executed: 'no', message: expect.stringContaining('16842752') })
-      expect([headReads, tailReads]).toEqual([1, tails])
+      expect([headReads, tailReads]).toEqual([1, 0])
     },
   )
 })

@@ -40,7 +40,7 @@ async function received(schema: StandardSchemaV1, data: unknown, placement = 're
     list: stream<[], number>({ http: { route: 'GET /list', errors } }),
   }
   const Users = defineService('users', { version: '1.0.0', errors: { TAKEN: schema } }, methods)
-  const provider = await net.node(placement === 'clone' ? { local: 'clone' } : {})
+  const provider = await net.node(placement === 'reference' ? { local: 'reference' } : {})
   const caller = placement === 'remote' ? await net.node() : provider
   const faults: unknown[] = []
   provider.on('fault', (fault) => faults.push(fault))
@@ -75,7 +75,7 @@ describe.each<[string, StandardSchemaV1]>([
     expect(await received(schema, row)).toEqual({ http: { id: 1 }, rpc: { id: 1 }, faults: [] })
   })
 
-  it.each(['remote', 'clone'])('carries the listed fields of an entity (%s)', async (placement) => {
+  it.each(['remote', 'local'])('carries the listed fields of an entity (%s)', async (placement) => {
     expect(await received(schema, new Entity(), placement)).toEqual({ http: { id: 1 }, rpc: { id: 1 }, faults: [] })
   })
 
@@ -146,7 +146,7 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
   ['keeps the attributes of a model in a loose object', Id.loose(), new Model(), row],
   ['reduces the attributes of a model', Id, new Model(), { id: 1 }],
   ['reads inherited fields', Id, Object.create(row), { id: 1 }],
-  ['keeps the values of toJSON', Id, { ...row, toJSON: () => ({ ...row, id: 'masked' }) }, { id: 'masked' }],
+  ['keeps the values of toJSON', Id, { ...row, toJSON: () => ({ ...row, id: 0 }) }, { id: 0 }],
   ['omits the data if a check rejects', Id.refine(() => Promise.reject(new Error('down'))), row, undefined],
 ])('the gateway %s', async (_name, schema, data, expected) => {
   expect((await received(schema, data, 'local')).http).toEqual(expected)
@@ -192,12 +192,12 @@ it.each<[string, StandardSchemaV1, object, object]>([
   ],
   ['if a later member of a union accepts everything', z.union([Id, z.any()]), {}, {}],
 ])('the gateway strips unlisted fields without a fault %s', async (_name, schema, fields, expected) => {
-  const { http, faults } = await received(schema, Object.assign(new Entity(), fields), 'local')
+  const { http, faults } = await received(schema, Object.assign(new Entity(), fields), 'reference')
   expect(http).toEqual({ id: 1, ...expected })
   expect(faults).not.toContainEqual(expect.objectContaining({ code: 'REQUEST_FAILED' }))
 })
 
-describe.each(['local', 'remote'])('a %s caller', (placement) => {
+describe.each(['local', 'reference', 'remote'])('a %s caller', (placement) => {
   it.each<[string, StandardSchemaV1, unknown]>([
     ['a transform that renames a field', Renamed, row],
     ['a transform that unwraps a field', Id.transform(({ id }) => id), row],
@@ -277,7 +277,7 @@ it('the gateway stops early when it compares circular models that a schema creat
   // From version 22, Node.js detects cycles only after its first comparison of circular values has exhausted the stack.
   isDeepStrictEqual(schema.parse(row), schema.parse(row))
   reads = 0
-  expect((await received(schema, row, 'local')).http).toEqual({ id: 1 })
+  expect((await received(schema, row, 'reference')).http).toEqual({ id: 1 })
   expect(reads).toBeLessThan(2_000)
 })
 
@@ -290,5 +290,5 @@ it('the gateway strips unlisted fields beside a circular model that a schema cop
     }
   }
   const schema = Id.extend({ order: z.instanceof(Order).transform(() => new Order()) })
-  expect((await received(schema, { ...row, order: new Order() }, 'local')).http).toEqual({ id: 1, order: 'order' })
+  expect((await received(schema, { ...row, order: new Order() }, 'reference')).http).toEqual({ id: 1, order: 'order' })
 })

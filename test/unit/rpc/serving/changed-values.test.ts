@@ -1,5 +1,4 @@
 /** Tests what a provider reports about values that serialization changes or rejects. */
-import { runInNewContext } from 'node:vm'
 import { SpanStatusCode } from '@opentelemetry/api'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
@@ -56,70 +55,7 @@ async function startShop(value: unknown, options: Parameters<TestNetwork['node']
   return node
 }
 
-describe('a local call', () => {
-  async function passEverywhere(value: unknown, options?: Parameters<typeof startShop>[1]): Promise<void> {
-    const shop = (await startShop(value, options)).stub(Shop)
-    for (let round = 0; round < 3; round++) {
-      await net.run(shop.put(value))
-      expect(await net.run(shop.get())).toBe(value)
-      await net.run(readAll(shop.list()))
-      await net.run(shop.upload(twice(value)))
-      await net.run(shop.get(true).catch(() => {}))
-    }
-  }
-
-  it('warns once about a decimal in arguments, results, stream items and error data', async () => {
-    await passEverywhere({ lines: [{ sum: new Decimal() }] })
-    expect(logged).toEqual(
-      ['args[0]', 'result', 'item', 'input item', 'error.data'].map((root) =>
-        expect.stringContaining(`: ${root}.lines[0].sum is an instance of Decimal, but would arrive as a string`),
-      ),
-    )
-  })
-
-  it.each([
-    ['a decimal in a map', new Map([['a', new Decimal()]])],
-    ['a decimal in a set', new Set([new Decimal()])],
-    ['a decimal in a returned error', Object.assign(new Error('low'), { data: new Decimal() })],
-    ['an entity with toJSON', Object.assign(new Invoice(), { toJSON: () => ({ id: '7' }) })],
-    ['a plain object that becomes a number', { toJSON: () => 1 }],
-  ])('warns about %s', async (_, value) => {
-    await net.run((await startShop(value)).stub(Shop).get())
-    expect(logged).toEqual([expect.stringMatching(/^type-changes: shop.get /)])
-  })
-
-  it('does not warn about ordinary values', async () => {
-    await passEverywhere([
-      [1n, undefined, null, Number.NaN, new Date(0), new URL('https://example.com'), new TypeError('bad')],
-      [Buffer.of(1), Uint8Array.of(1), Float64Array.of(1), new ArrayBuffer(1), new DataView(new ArrayBuffer(1))],
-      [
-        new Map([[{}, new Set([new Date(0)])]]),
-        Object.create(null),
-        { constructor: 'x' },
-        new (class extends Array {})(),
-      ],
-      runInNewContext('({ at: new Date(0), list: [new Map(), new Error("bad")] })'),
-    ])
-    expect(logged).toEqual([])
-  })
-
-  it('warns about a date if the custom codec turns it into a string', async () => {
-    const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value))
-    const decode = (bytes: Uint8Array): unknown => JSON.parse(Buffer.from(bytes).toString())
-    const node = await startShop(new Date(0), { rpc: { codec: { name: 'json', encode, decode } } })
-    await net.run(node.stub(Shop).get())
-    expect(logged).toEqual([expect.stringContaining('result is an instance of Date, but would arrive as a string')])
-  })
-
-  it('warns about error data that would be lost, even after many successful calls', async () => {
-    const shop = (await startShop(new Invoice())).stub(Shop)
-    for (let call = 0; call < 20; call++) await net.run(shop.get(false))
-    await net.run(shop.get(true).catch(() => {}))
-    expect(logged).toEqual([expect.stringMatching(/^local-only: .*would lose its data.*Invoice/)])
-  })
-})
-
-describe.each(['remote', 'cloned local'])('the provider of a %s call', (kind) => {
+describe.each(['remote', 'local'])('the provider of a %s call', (kind) => {
   it.each([
     ['get', 'REMOTE'],
     ['get', 'TOO_LARGE'],
@@ -129,7 +65,7 @@ describe.each(['remote', 'cloned local'])('the provider of a %s call', (kind) =>
     const spans = new RecordedSpans()
     const web = await net.node({ name: 'web' })
     const value = code === 'REMOTE' ? new Invoice() : Buffer.alloc(17 * 2 ** 20)
-    const node = await startShop(value, { tracer: spans.tracer, local: 'clone' })
+    const node = await startShop(value, { tracer: spans.tracer })
     node.metrics()
     const shop = (kind === 'remote' ? web : node).stub(Shop)
     const call = name === 'get' ? shop.get() : readAll(shop.list())

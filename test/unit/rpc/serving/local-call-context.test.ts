@@ -79,7 +79,7 @@ describe('a node that calls itself', () => {
   })
 
   it('passes on references, headers, the deadline and the cancellation', async () => {
-    const node = await net.node()
+    const node = await net.node({ local: 'reference' })
     const order = {}
     const seen: unknown[] = []
     const wait = (given: unknown): Promise<void> => {

@@ -65,7 +65,7 @@ describe('a local stream', () => {
   it('passes an item without binary data by reference, even if the item is circular', async () => {
     const item: Record<string, unknown> = { list: [1] }
     item['self'] = item
-    const node = await net.node()
+    const node = await net.node({ local: 'reference' })
     node.on('fault', () => {})
     await net.run(node.provide('files', { read: () => refilling(() => item) }))
     const [first] = await net.run(collect(node.streamCb('files', 'read', [])))

@@ -14,6 +14,7 @@ import {
   NO_HEADERS,
   type RequestHead,
 } from '../../../../src/rpc/wire/envelope.js'
+import { OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
 import {
   decodeHello,
   decodeWelcome,
@@ -177,7 +178,7 @@ describe('the envelope', () => {
 
 describe('a hello', () => {
   const self = { cluster: 'shop', node: 'api-2', bootId: 'b7' }
-  const fitting = { ...hello, expectedNode: 'api-2', expectedBootId: 'b7' }
+  const fitting = { ...hello, features: OWN_FEATURES, expectedNode: 'api-2', expectedBootId: 'b7' }
 
   it.each([
     [{ cluster: 'other' }, 'cluster'],

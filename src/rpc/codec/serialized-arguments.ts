@@ -1,0 +1,54 @@
+/** The arguments of a call as bytes. Every attempt sends the same bytes, whatever the caller does with its objects. */
+import { RpcError } from '../../base/errors.js'
+import { messageOf } from '../../base/names.js'
+import { FRAME_BYTES_MAX } from '../wire/limits.js'
+import type { PayloadCodec } from './codec.js'
+import { SizeLimitError, ValueError } from './values.js'
+
+export class SerializedArguments {
+  readonly #codec: PayloadCodec
+  readonly #isDeferred: boolean
+  #values: readonly unknown[]
+  #result: Uint8Array | { readonly error: unknown } | undefined
+
+  /** With `isDeferred`, only `bytes` serializes the values, because a local handler may get them by reference. */
+  constructor(codec: PayloadCodec, values: readonly unknown[], isDeferred: boolean) {
+    this.#codec = codec
+    this.#values = values
+    this.#isDeferred = isDeferred
+  }
+
+  capture(): void {
+    if (!this.#isDeferred) this.#result ??= this.#encode()
+  }
+
+  replace(values: readonly unknown[]): void {
+    this.#values = values
+    this.#result = undefined
+  }
+
+  bytes(): Uint8Array {
+    this.#result ??= this.#encode()
+    if ('error' in this.#result) throw this.#result.error
+    return this.#result
+  }
+
+  #encode(): Uint8Array | { readonly error: unknown } {
+    try {
+      const encoded = this.#codec.encode(this.#values, 'args', FRAME_BYTES_MAX)
+      if (encoded.length > FRAME_BYTES_MAX) throw new SizeLimitError('args', FRAME_BYTES_MAX)
+      // The codec reuses its buffer. A slice of Node's pool would keep a block of 8 KiB for as long as the call lasts.
+      const bytes = Buffer.allocUnsafeSlow(encoded.length)
+      bytes.set(encoded)
+      return bytes
+    } catch (error) {
+      return { error }
+    }
+  }
+}
+
+/** Converts what a codec threw for the arguments into the error of an attempt on `node`. */
+export function argumentsError(cause: unknown, node: string): RpcError {
+  const code = cause instanceof ValueError && cause.tooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT'
+  return new RpcError(code, messageOf(cause, 'the arguments cannot be sent'), { executed: 'no', node, cause })
+}

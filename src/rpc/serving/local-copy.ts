@@ -1,0 +1,69 @@
+/** Copies the values of local calls through the codec, so that they are changed or refused as in a remote call. */
+import { RpcError } from '../../base/errors.js'
+import type { CallRequest, Outcome } from '../api/call-request.js'
+import { closeStreams } from '../api/user-streams.js'
+import { codecForPeer, type PayloadCodec } from '../codec/codec.js'
+import { remoteFailureFromPayload, remoteFailureToPayload } from '../codec/remote-payload.js'
+import { argumentsError } from '../codec/serialized-arguments.js'
+import { SizeLimitError, sendError } from '../codec/values.js'
+import { FRAME_BYTES_MAX } from '../wire/limits.js'
+
+export class LocalCopy {
+  readonly #node: string
+  readonly #codec: PayloadCodec
+
+  constructor(node: string, codec: PayloadCodec) {
+    this.#node = node
+    this.#codec = codecForPeer(codec, 'records')
+  }
+
+  /** Throws INVALID_ARGUMENT or TOO_LARGE with `executed: 'no'`. */
+  args({ args, sent }: CallRequest): readonly unknown[] {
+    try {
+      return this.#codec.decode(sent.bytes()) as readonly unknown[]
+    } catch (error) {
+      closeStreams(args)
+      throw argumentsError(error, this.#node)
+    }
+  }
+
+  /** Throws the same errors as a remote stream. */
+  item(item: unknown): { readonly value: unknown; readonly bytes: number } {
+    try {
+      const bytes = this.#encode(item, 'item')
+      return { value: this.#codec.decode(bytes), bytes: bytes.length }
+    } catch (error) {
+      closeStreams(item)
+      throw sendError(error)
+    }
+  }
+
+  /** If the result cannot be copied, the call fails, although it has run. */
+  result(value: unknown): Outcome {
+    try {
+      return { ok: true, value: this.#codec.decode(this.#encode(value, 'result')) }
+    } catch (error) {
+      closeStreams(value)
+      return { ok: false, error: sendError(error, this.#node) }
+    }
+  }
+
+  checkErrorData(data: unknown): void {
+    this.#encode(data, 'error.data')
+  }
+
+  /** An error can carry data of the handler, which has to be copied as well. */
+  failure(error: RpcError): Outcome {
+    if (error.remote?.data === undefined) return { ok: false, error }
+    const bytes = remoteFailureToPayload(this.#codec, error.remote, FRAME_BYTES_MAX)
+    const { code, message, executed, node } = error
+    const remote = remoteFailureFromPayload(this.#codec, bytes)
+    return { ok: false, error: new RpcError(code, message, { executed, node, remote }) }
+  }
+
+  #encode(value: unknown, root: string): Uint8Array {
+    const bytes = this.#codec.encode(value, root, FRAME_BYTES_MAX)
+    if (bytes.length > FRAME_BYTES_MAX) throw new SizeLimitError(root, FRAME_BYTES_MAX)
+    return bytes
+  }
+}
