@@ -94,8 +94,13 @@ function isNode(source: NodeSource): source is ShoalNode {
   return 'provide' in source
 }
 
+/** Leaves out `defaults`, which has no effect. The class counts, because its getters can be options. */
+function comparable(options: NodeOptions): unknown[] {
+  return [Object.getPrototypeOf(options), { ...options, defaults: undefined }]
+}
+
 function share(options: NodeOptions, handle: NodeHandle): SharedNode {
-  const equal = [...sharedNodes].filter((one) => isDeepStrictEqual(one.options, options))
+  const equal = [...sharedNodes].filter((one) => isDeepStrictEqual(comparable(one.options), comparable(options)))
   const isFree = ({ closing, handles, options: own }: SharedNode): boolean =>
     closing === undefined && (own === options || !handle.isServer || ![...handles].some(({ isServer }) => isServer))
   const shared = equal.find(isFree) ?? start(options, equal.find(({ closing }) => closing !== undefined)?.closing)

@@ -31,7 +31,11 @@ export function flagFrom(env: Environment, name: string): boolean | undefined {
 /** Every list accepts the forms of `SHOAL_SEEDS`, such as JSON, YAML and trailing comments. */
 export function listFrom(env: Environment, name: string): string[] | undefined {
   const text = env[name]
-  return text === undefined ? undefined : splitSeeds(text)
+  if (text === undefined) return undefined
+  // Such a list would otherwise have an item that never matches, as in a list of services that is never ready.
+  if (/\\["'\r\n]/.test(text))
+    throw invalidOption(`${name} has a backslash before a quote or a line break: remove the backslash`)
+  return splitSeeds(text)
 }
 
 /** Treats an empty list as a setting that is not set. */

@@ -52,8 +52,8 @@ export function takeName(cluster: string, name: string, env: Environment): () =>
 }
 
 /**
- * The variables that apply to a node of a test network or of the CLI. The other variables describe the application's
- * own node, such as its name and ports.
+ * The variables that apply to a node of the CLI. The other variables describe the application's own node, such as
+ * its name and ports.
  */
 export function sharedVariables(): Environment {
   const { SHOAL_KEYS, SHOAL_ZONE, SHOAL_ADVERTISE, SHOAL_RPC_ADVERTISE } = process.env

@@ -20,3 +20,15 @@ it('the option defaults changes no other option', () => {
   })
   expect(resolve(GIVEN)).toEqual(resolve({}))
 })
+
+it('a getter named defaults in the class of the options does not run', async () => {
+  await using net = createTestNetwork()
+  const options = Object.create(Object.defineProperty({}, 'defaults', { get: () => expect.unreachable() }))
+  expect((await net.node(options)).health().live).toBe(true)
+})
+
+it('a node refuses the add-ons of 1.8, which would take it for a node without the option defaults', async () => {
+  await using net = createTestNetwork()
+  const node = await net.node(GIVEN)
+  expect(() => Reflect.get(node, 'behaviors')).toThrow('upgrade every copy of shoal')
+})

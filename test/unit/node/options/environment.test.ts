@@ -319,3 +319,9 @@ describe('an unknown variable', () => {
     expect(resolved(env)).toEqual(resolved({}))
   })
 })
+
+it.each(['users,\\\n  orders', '[\\"users\\"]'])('refuses the list %j, whose items would never match', (list) => {
+  expect(() => resolved({ SHOAL_HEALTH_BIND: '127.0.0.1:0', SHOAL_HEALTH_SERVICES: list })).toThrow(
+    'remove the backslash',
+  )
+})
