@@ -43,6 +43,12 @@ export class DropCounter {
     else this.recordMissed(event, { node, group: publicGroupName(group), why: 'the node was declared dead' })
   }
 
+  /** Records that an event was not sent to a subscriber on this node, because the node is leaving. */
+  recordWithdrawn(event: string, node: string, group: string): void {
+    const why = 'the node is shutting down; subscribe with a group and retries to keep such events'
+    this.recordMissed(event, { node, group: publicGroupName(group), why })
+  }
+
   recordGap(group: string, count: number): void {
     const message = `group '${group}' had no member for a while; events lost: ${count}; start a new member before the last one stops, or subscribe with retries`
     this.record(`gap ${group}`, count, message)

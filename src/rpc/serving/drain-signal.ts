@@ -9,6 +9,8 @@ import { ShoalError } from '../../base/errors.js'
 /** The signal of one call. */
 export interface DrainSignal {
   readonly signal: AbortSignal
+  /** Whether the signal is aborted and may have made the handler return early. */
+  mayHaveStoppedHandler(): boolean
   release(): void
 }
 
@@ -35,7 +37,19 @@ export class DrainNotifier {
     }
     if (this.#reason === undefined) this.#waiting.add(abort)
     else abort(this.#reason)
-    return { signal: controller.signal, release: () => void this.#waiting.delete(abort) }
+    const { signal } = controller
+    // A handler whose latest `throwIfAborted()` has passed would have thrown if it had stopped early.
+    let hasPassedCheck = false
+    const throwIfAborted = (): void => {
+      hasPassedCheck = !signal.aborted
+      if (signal.aborted) throw signal.reason
+    }
+    Object.defineProperty(signal, 'throwIfAborted', { value: throwIfAborted, configurable: true, writable: true })
+    return {
+      signal,
+      mayHaveStoppedHandler: () => signal.aborted && !hasPassedCheck,
+      release: () => void this.#waiting.delete(abort),
+    }
   }
 
   get isDraining(): boolean {

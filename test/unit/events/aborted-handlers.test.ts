@@ -1,6 +1,6 @@
-/** Event handlers whose signal is aborted by their timeout. Virtual time. */
-import { afterEach, beforeEach, expect, it } from 'vitest'
-import { currentCall, type DeadLetter, type ShoalNode } from '../../../src/index.js'
+/** Event handlers whose signal is aborted by their timeout or by a drain. Virtual time. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { currentCall, type DeadLetter, defineService, event, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 let net: TestNetwork
@@ -48,4 +48,63 @@ it.each<[string, (node: ShoalNode) => Promise<unknown>]>([
   ],
 ])('does not repeat a handler that %s', async (_, handler) => {
   expect(await deliver(handler)).toEqual({ attempts: 1, deadLetters: [] })
+})
+
+describe('a handler whose node drains', () => {
+  const Reports = defineService('reports', { version: '1.0.0' }, { due: event<number>({ groups: ['printer'] }) })
+  type Work = (drainSignal: () => AbortSignal) => Promise<unknown>
+
+  /** Replaces the only member of a group while it handles an event. */
+  async function deploy(work: Work, retries: number) {
+    const [publisher, old, next] = [await net.node(), await net.node(), await net.node()]
+    for (const node of [publisher, old]) node.on('fault', () => {})
+    const deadLetters: string[] = []
+    let repeats = 0
+    publisher.onDeadLetter(({ message }) => deadLetters.push(message))
+    const options = { group: 'printer', retries }
+    await net.run(old.subscribe('reports.due', () => work(() => currentCall()!.drainSignal), options))
+    await net.settled()
+    await net.run(publisher.publish(Reports.events.due, 1))
+    await net.run(next.subscribe('reports.due', () => repeats++, options))
+    await net.advance(500)
+    await net.run(old.shutdown())
+    await net.advance(10_000)
+    return { repeats, deadLetters }
+  }
+
+  const returnAtDrain: Work = async (drainSignal) => {
+    while (!drainSignal().aborted) await net.sleep(30)
+  }
+  const throwAtDrain: Work = async (drainSignal) => {
+    for (;;) await net.sleep(30).then(() => drainSignal().throwIfAborted())
+  }
+
+  it.each<[string, Work]>([
+    ['returns at drainSignal', returnAtDrain],
+    ['throws at drainSignal', throwAtDrain],
+    ['catches the error of throwIfAborted', (drainSignal) => throwAtDrain(drainSignal).catch(() => {})],
+  ])('is repeated by another member if it %s', async (_, work) => {
+    expect(await deploy(work, 1)).toEqual({ repeats: 1, deadLetters: [] })
+  })
+
+  it('causes a dead letter if it returns at drainSignal and its group has no retries', async () => {
+    expect(await deploy(returnAtDrain, 0)).toEqual({
+      repeats: 0,
+      deadLetters: [expect.stringContaining('check drainSignal only with throwIfAborted()')],
+    })
+  })
+
+  it.each<[string, Work]>([
+    ['never reads drainSignal', () => net.sleep(2_000)],
+    ['returns before the drain', async (drainSignal) => drainSignal().aborted],
+    [
+      'has passed throwIfAborted before its work',
+      (drainSignal) => {
+        drainSignal().throwIfAborted()
+        return net.sleep(2_000)
+      },
+    ],
+  ])('has finished if it %s', async (_, work) => {
+    expect(await deploy(work, 1)).toEqual({ repeats: 0, deadLetters: [] })
+  })
 })

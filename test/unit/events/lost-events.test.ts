@@ -155,3 +155,29 @@ it('counts the events that were queued for a stalled subscriber which then leave
   expect(handled).toBeLessThan(3)
   expect(shop.inspect().events.lost).toBe(20)
 })
+
+describe('an event that an event handler publishes while its node drains', () => {
+  async function billDuringShutdown(): Promise<void> {
+    const bill = (): Promise<unknown> => net.sleep(500).then(() => shop.publish('invoice.created', 1))
+    await shop.subscribe('order.placed', bill)
+    await net.settled()
+    await net.run(shop.publish('order.placed', 1))
+    await net.run(shop.shutdown())
+  }
+
+  it.each([
+    ["group 'mailer'", { group: 'mailer' }],
+    ['subscribers', {}],
+  ])('is reported as lost for the %s on that node', async (who, options) => {
+    await shop.subscribe('invoice.created', ignore, options)
+    await billDuringShutdown()
+    expect(faults).toEqual([expect.stringContaining(`did not reach ${who} on 'shop': the node is shutting down`)])
+  })
+
+  it('is not lost if the group has a member on another node', async () => {
+    let mails = 0
+    for (const node of [shop, worker]) await node.subscribe('invoice.created', () => mails++, { group: 'mailer' })
+    await billDuringShutdown()
+    expect({ mails, faults }).toEqual({ mails: 1, faults: [] })
+  })
+})
