@@ -134,6 +134,11 @@ export class SubscriptionIndex {
     for (const list of this.#nodes.values()) yield* list.values()
   }
 
+  /** Returns the earliest wall time at which one of these nodes announced its current list, by that node's clock. */
+  earliestAnnouncement(nodes: readonly string[]): number {
+    return Math.min(...nodes.map((node) => this.#versions.get(node) || Number.POSITIVE_INFINITY))
+  }
+
   /** Whether the list that the hint names has not arrived in that version. */
   lacks({ node, version }: SubscriptionHint): boolean {
     return (this.#versions.get(node) ?? this.#withdrawn.get(node) ?? 0) < version
