@@ -17,6 +17,7 @@ import {
   type Provider,
   SHARED,
   startProvider,
+  THREADS,
   writeSources,
   writeWrappedProgram,
 } from '../../support/docs/thread-pool-recipe.js'
@@ -25,7 +26,6 @@ import { BuiltPackage } from '../../support/package/built-package.js'
 import { temporaryFolder } from '../../support/temporary-file.js'
 import { until } from '../../support/until.js'
 
-const THREADS = 2
 const piscina = join(MODULES, 'piscina')
 const { Files, chunks } = runCode(SHARED, '{ Files, chunks }', { defineService, stream, z })
 const nodes = new TestNodes()
@@ -43,6 +43,12 @@ beforeEach(async () => {
 })
 afterEach(() => nodes.close())
 
+async function sort(file: string | Buffer, options = {}): Promise<string> {
+  // biome-ignore lint/suspicious/noExplicitAny: the contract comes from the page, and has no type
+  const files: any = caller.stub(Files, options)
+  return String(await buffer(files.sort(chunks(Buffer.from(file)))))
+}
+
 describe('the thread pool', () => {
   let provider: Provider
   let unblock: () => void
@@ -51,12 +57,6 @@ describe('the thread pool', () => {
     unblock = writeWrappedProgram(project)
     provider = await startProvider(caller, 'first', project, ['main.mjs'])
   })
-
-  async function sort(file: string | Buffer, options = {}): Promise<string> {
-    // biome-ignore lint/suspicious/noExplicitAny: the contract comes from the page, and has no type
-    const files: any = caller.stub(Files, options)
-    return String(await buffer(files.sort(chunks(Buffer.from(file)))))
-  }
 
   /** Starts jobs that block their threads until `unblock()`. Returns a function that checks their results. */
   function startBlockingJobs(count: number): () => Promise<void> {
@@ -112,6 +112,13 @@ describe('the thread pool', () => {
     await expectAllThreadsToWork()
   })
 
+  // A job that reaches the limit can abort the whole process, so this test only asks V8 for the limit.
+  it('limits the heap of a thread to 512 MiB and its young generation', async () => {
+    const limitMiB = Number(await sort('heap'))
+    expect(limitMiB).toBeGreaterThanOrEqual(512)
+    expect(limitMiB).toBeLessThan(1_024)
+  })
+
   it.each([
     ['is not UTF-8', () => Buffer.from([0xff])],
     ['exceeds 50 MB', () => Buffer.alloc(50_000_001, 'a')],
@@ -156,6 +163,23 @@ describe('the thread pool', () => {
       expect(provider.threads('blocked')).toHaveLength(THREADS)
     },
   )
+})
+
+describe('a start that fails once', () => {
+  it('does not exit the process if idle threads cannot load their file', async () => {
+    writeWrappedProgram(project, 'load')
+    const provider = await startProvider(caller, 'first', project, ['main.mjs'])
+    expect(provider.stderr).toContain('the file is broken')
+    expect(await sort('b\na')).toBe('a\nb')
+  })
+
+  it('leaves no thread of the first pool running', async () => {
+    writeWrappedProgram(project, 'job')
+    const { threads } = await startProvider(caller, 'first', project, ['main.mjs'])
+    await until('the first threads have stopped', () => threads('stopped').length >= THREADS)
+    expect(threads('stopped').sort()).toEqual(['1', '2'])
+    expect(await sort('b\na')).toBe('a\nb')
+  })
 })
 
 describe('the program finds its worker file, from its own and from another working directory,', () => {

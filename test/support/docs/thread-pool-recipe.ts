@@ -11,6 +11,7 @@ import { until } from '../until.js'
 import { recipeText } from './recipe.js'
 
 export const GUIDE = 'worker-threads'
+export const THREADS = 2
 export const MODULES: string = resolve(import.meta.dirname, '../../../node_modules')
 
 const main = recipeText(GUIDE, '// main.mts')
@@ -35,15 +36,23 @@ await node.provide('control', {
 })
 `
 
-/** Throws, exits or blocks its thread for a marked input. Otherwise it calls the page's function. */
-const WRAPPED_WORKER = `
+/** The step at which the threads of the first pool throw: while they load their file, or in the job of the start hook. */
+export type FirstFailure = 'load' | 'job'
+
+/** Throws, exits, reports its heap limit or blocks its thread for a marked input. Otherwise it calls the page's function. */
+const wrappedWorker = (firstFailure?: FirstFailure): string => `
 import { existsSync, writeSync } from 'node:fs'
+import { getHeapStatistics } from 'node:v8'
 import { threadId } from 'node:worker_threads'
 import sortLines from './original-worker.mjs'
+const failure = threadId <= ${THREADS} && '${firstFailure}'
+if (failure === 'load') throw new Error('the file is broken')
 export default function (file) {
+  if (failure === 'job') throw new Error('the job is broken')
   const mark = new TextDecoder().decode(file.subarray(0, 5))
   if (mark === 'throw') throw Object.assign(new Error('the worker failed'), { code: 'BAD_FILE' })
   if (mark === 'exit') process.exit(3)
+  if (mark === 'heap') return Buffer.from(String(getHeapStatistics().heap_size_limit / 2 ** 20))
   if (mark === 'block') {
     writeSync(1, 'blocked thread ' + threadId + '\\n')
     while (!existsSync(new URL('unblocked', import.meta.url))) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
@@ -66,11 +75,11 @@ export function writeSources(folder: string): void {
 }
 
 /** Writes `main.mjs` with the wrapped worker. Returns a function that lets all blocked and later jobs finish. */
-export function writeWrappedProgram(folder: string): () => void {
+export function writeWrappedProgram(folder: string, firstFailure?: FirstFailure): () => void {
   const compile = (source: string) => transformSync(source, { loader: 'ts' }).code
   writeFileSync(join(folder, 'main.mjs'), compile(PROVIDER))
   writeFileSync(join(folder, 'original-worker.mjs'), compile(WORKER))
-  writeFileSync(join(folder, 'sort-worker.mjs'), WRAPPED_WORKER)
+  writeFileSync(join(folder, 'sort-worker.mjs'), wrappedWorker(firstFailure))
   return () => writeFileSync(join(folder, 'unblocked'), '')
 }
 
