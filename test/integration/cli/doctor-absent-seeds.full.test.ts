@@ -1,7 +1,8 @@
 /** Tests how `shoal doctor` waits for a seed that has just left, with real nodes on loopback. */
+import dns from 'node:dns'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { waitForSeeds } from '../../../src/cli/doctor/absent-seeds.js'
 import type { Finding } from '../../../src/cli/doctor/finding.js'
 import type { Settings } from '../../../src/cli/settings.js'
@@ -117,6 +118,20 @@ describe('the wait for a seed', { timeout: 60_000 }, () => {
     const seed = `127.0.0.1:${(successor.address() as AddressInfo).port}`
     const { ended } = waitForever(seed, await refusingAddress(), false)
     const asksAgain = until('the successor is asked three times', () => attempts >= 3)
+    expect(await Promise.race([ended.then(() => 'ended'), asksAgain])).toBe(true)
+  })
+
+  it('continues while DNS answers omit the address only for a few seconds at a time', async () => {
+    const { ports } = await startAndLeave()
+    const { host: absentHost } = await freePortRange(1)
+    let answers = 0
+    const lookup = vi.spyOn(dns.promises, 'lookup').mockImplementation(async () => {
+      const hosts = ++answers % 5 === 0 ? [ports.host, absentHost] : [ports.host]
+      return hosts.map((address) => ({ address, family: 4 })) as never
+    })
+    onTestFinished(() => lookup.mockRestore())
+    const { ended } = waitForever(`seeds.test:${ports.port}`, `${absentHost}:${ports.port}`, false)
+    const asksAgain = until('the name is resolved nine times', () => answers >= 9, { within: 50_000 })
     expect(await Promise.race([ended.then(() => 'ended'), asksAgain])).toBe(true)
   })
 
