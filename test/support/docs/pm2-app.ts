@@ -1,12 +1,13 @@
 /** Sets up the app `users` with the configuration, the options and the commands of the guide's recipe for PM2. */
+import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { createNode, type ShoalNode } from '../../../src/index.js'
 import { freePortRange } from '../network/free-ports.js'
-import { BuiltPackage, type ProgramResult } from '../package/built-package.js'
-import { pm2Advice, pm2In } from './pm2.js'
+import { BuiltPackage } from '../package/built-package.js'
+import { PM2_PROGRAM, pm2Advice, pm2Environment, pm2In } from './pm2.js'
 import { recipeText } from './recipe.js'
 
 export interface Release {
@@ -22,10 +23,10 @@ export interface Pm2App {
   /** Replaces the program that new workers run. */
   install(release: Release): void
   pm2(args: readonly string[]): Promise<string>
-  /** Runs the guide's `shoal wait` command. */
-  wait(): Promise<ProgramResult>
+  /** Runs the guide's deploy script in a shell. */
+  deploy(): Promise<{ code: unknown; stderr: string }>
   /** Returns the workers that PM2 lists. */
-  listed(): Promise<{ pid: number; pm_id: number; pm2_env: { status: string } }[]>
+  listed(): Promise<{ pid: number; name: string }[]>
   /** Returns the pids of all workers that have ever started, whether PM2 lists them or not. */
   started(): number[]
 }
@@ -45,7 +46,23 @@ await node.provide('users', { pid: () => sleep(200, process.pid) }, {
 ${pm2Advice(/`(process\.send.*?)`/)}
 `
 
-/** `workers` replaces the guide's number of workers in the configuration. */
+const GUIDE_WORKERS = Number(pm2Advice(/instances: (\d+)/))
+
+/** Returns a folder with the commands `pm2` and `npx`. This `npx` runs only shoal, so that it never asks a registry. */
+function writeCommands(built: BuiltPackage): string {
+  const bin = join(built.folder, 'bin')
+  mkdirSync(bin)
+  const run = (file: string): string => `exec '${process.execPath}' '${file}' "$@"`
+  const commands = {
+    pm2: run(PM2_PROGRAM),
+    npx: `[ "$1" = shoal ] && shift && ${run(join(built.home, 'dist/cli.js'))}`,
+  }
+  for (const [name, line] of Object.entries(commands))
+    writeFileSync(join(bin, name), `#!/bin/sh\n${line}\n`, { mode: 0o755 })
+  return bin
+}
+
+/** `workers` replaces the guide's number of workers. */
 export async function createPm2App(workers?: number): Promise<Pm2App> {
   const built = await BuiltPackage.make()
   onTestFinished(() => built.remove())
@@ -56,6 +73,11 @@ export async function createPm2App(workers?: number): Promise<Pm2App> {
     (count) => `${workers ?? count}`,
   )
   writeFileSync(join(built.folder, 'ecosystem.config.cjs'), withFreePorts(config))
+  const script = pm2Advice(/^```sh\n(APP=.*?)^```/ms).replace(
+    /(?<=--instances )\d+/,
+    (count) => `${(Number(count) * (workers ?? GUIDE_WORKERS)) / GUIDE_WORKERS}`,
+  )
+  const bin = writeCommands(built)
   const keys = [randomBytes(32).toString('base64')]
   const pm2 = pm2In(built.folder)
   return {
@@ -66,7 +88,14 @@ export async function createPm2App(workers?: number): Promise<Pm2App> {
     },
     install: (release) => writeFileSync(join(built.folder, 'server.mjs'), program(release)),
     pm2: (args) => pm2(args, keys),
-    wait: () => built.cli(withFreePorts(pm2Advice(/`npx shoal (wait .*?)`/)).split(' '), { SHOAL_KEYS: keys.join() }),
+    deploy() {
+      const env = { ...pm2Environment(built.folder, keys), PATH: `${bin}${delimiter}${process.env['PATH']}` }
+      return new Promise((resolve) => {
+        execFile('sh', ['-c', withFreePorts(script)], { cwd: built.folder, env }, (error, _, stderr) =>
+          resolve({ code: error === null ? 0 : error.code, stderr }),
+        )
+      })
+    },
     listed: async () => JSON.parse(await pm2(['jlist'], keys)),
     started: () => readFileSync(join(built.folder, 'started'), 'utf8').trim().split(' ').map(Number),
   }

@@ -21,29 +21,34 @@ export function reloadArguments(): string[] {
   return pm2Advice(/^pm2 (reload .*)$/m).split(' ')
 }
 
-/**
- * Returns a function that runs a PM2 command with `keys` in `SHOAL_KEYS`, and resolves with its output. The first command
- * starts a daemon, which is stopped after the test.
- */
-export function pm2In(folder: string): (args: readonly string[], keys: readonly string[]) => Promise<string> {
-  const home = join(folder, 'pm2')
-  const env = {
+export const PM2_PROGRAM: string = createRequire(import.meta.url).resolve('pm2/bin/pm2')
+
+/** The environment of the PM2 commands for a project in `folder`. */
+export function pm2Environment(folder: string, keys: readonly string[]): NodeJS.ProcessEnv {
+  return {
     PATH: process.env['PATH'],
-    PM2_HOME: home,
+    SHOAL_KEYS: keys.join(),
+    PM2_HOME: join(folder, 'pm2'),
     // These variables switch off PM2's update checks and its monitoring agent, which would contact its servers.
     PM2_DISCRETE_MODE: 'true',
     PM2_DISABLE_VERSION_CHECK: 'true',
     PM2_NO_INTERACTION: 'true',
   }
+}
+
+/**
+ * Returns a function that runs a PM2 command with `keys` in `SHOAL_KEYS`, and resolves with its output. The first command
+ * starts a daemon, which is stopped after the test.
+ */
+export function pm2In(folder: string): (args: readonly string[], keys: readonly string[]) => Promise<string> {
   onTestFinished(async () => {
     // The daemon leads a process group, which includes the workers.
-    const pid = Number(await readFile(join(home, 'pm2.pid'), 'utf8').catch(() => ''))
+    const pid = Number(await readFile(join(folder, 'pm2/pm2.pid'), 'utf8').catch(() => ''))
     if (pid > 1) process.kill(-pid, 'SIGKILL')
   })
-  const pm2 = createRequire(import.meta.url).resolve('pm2/bin/pm2')
   return async (args, keys) => {
-    const options = { cwd: folder, env: { ...env, SHOAL_KEYS: keys.join() }, timeout: 180_000 }
-    return (await promisify(execFile)(process.execPath, [pm2, ...args], options)).stdout
+    const options = { cwd: folder, env: pm2Environment(folder, keys), timeout: 180_000 }
+    return (await promisify(execFile)(process.execPath, [PM2_PROGRAM, ...args], options)).stdout
   }
 }
 
