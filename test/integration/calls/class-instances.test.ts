@@ -35,7 +35,7 @@ async function start(options: object = {}): Promise<{ readonly node: ShoalNode; 
   return { node, faults }
 }
 
-describe.each(CALL_WAYS)('an instance of a class, %s', (way, nodeOptions, callOptions) => {
+describe.each(CALL_WAYS)('an instance of a class, %s', (_way, nodeOptions, callOptions) => {
   it('reaches the caller if it has toJSON or if a schema converts it to a plain object', async () => {
     const { node, faults } = await start(nodeOptions)
     await node.provide('entities', { get: () => new Entity(), same: (entity: Entity) => entity })
@@ -50,8 +50,7 @@ describe.each(CALL_WAYS)('an instance of a class, %s', (way, nodeOptions, callOp
     expect(await node.callCb('entities', 'same', [[new Entity()]], callOptions)).toMatchObject([plain])
     expect(await node.callCb(Rows, 'get', [1], callOptions)).toStrictEqual(plain)
     for await (const item of node.streamCb(Rows, 'all', [], callOptions)) expect(item).toStrictEqual(plain)
-    const changes = expect.stringContaining('is an instance of Entity, but would arrive as a plain object')
-    expect(faults).toEqual(way === 'local, by reference' ? [changes, changes] : [])
+    expect(faults).toEqual([])
   })
 })
 
@@ -81,40 +80,25 @@ it('a Buffer is a Buffer for subscribers on other nodes', async () => {
   expect(came).toEqual([{ file: Buffer.from('file') }])
 })
 
-it('a result that is not serializable is reported by the first local calls, once for each method', async () => {
-  const { node, faults } = await start()
-  let found: unknown = null
+it.each([{}, { forceRemote: true }])('a value that is not serializable is refused, with %j', async (options) => {
+  const { node } = await start()
   await node.provide('rows', {
-    find: () => found,
+    find: () => [{ row: new Row() }],
     async *all() {
       yield { row: new Row() }
     },
     take: () => 'taken',
-    // The check runs getters, and a promise that a getter rejects must not exit the process.
+    // Serialization runs getters, and a promise that a getter rejects must not exit the process.
     lazy: () => ({
       first: 1,
       posts: Object.create(null, { all: { get: () => Promise.reject(new Error('not loaded')), enumerable: true } }),
     }),
-    plain: async () => ({ id: 1 }),
   })
-  const ask = (name: string, args: unknown[] = []): Promise<unknown> => node.callCb('rows', name, args)
-  await ask('find')
-  await ask('plain')
-  expect(faults).toEqual([])
-  found = [{ row: new Row() }]
-  for (let i = 0; i < 3; i++) expect(await ask('find')).toBe(found)
-  for await (const _item of node.streamCb('rows', 'all', [])) expect(faults).toHaveLength(2)
-  await ask('take', [1, new Row()])
-  await node.callCb('rows', 'take', [new Row()], { timeout: 0 })
-  await ask('lazy')
-  const works = 'works only within this process, and would fail from another node'
-  expect(faults).toEqual([
-    expect.stringContaining(`rows.find ${works}: result[0].row is an instance of Row`),
-    expect.stringContaining(`rows.all ${works}: item.row is an instance of Row`),
-    expect.stringContaining(`rows.take ${works}: args[1] is an instance of Row`),
-    expect.stringContaining(`rows.lazy ${works}: result.posts.all is an instance of Promise`),
-  ])
-  expect(String(await rejection(node.callCb('rows', 'find', [], { forceRemote: true })))).toContain(
-    'result[0].row is an instance of Row',
-  )
+  const refusal = async (name: string, args: unknown[] = []) =>
+    String(await rejection(node.callCb('rows', name, args, options)))
+  expect(await refusal('find')).toContain('result[0].row is an instance of Row')
+  expect(await refusal('take', [1, new Row()])).toContain('args[1] is an instance of Row')
+  expect(await refusal('lazy')).toContain('result.posts.all is an instance of Promise')
+  const items = node.streamCb('rows', 'all', [], options)
+  expect(String(await rejection(items.next()))).toContain('item.row is an instance of Row')
 })

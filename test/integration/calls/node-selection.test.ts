@@ -131,7 +131,7 @@ describe('a call', () => {
   })
 
   it('with forceRemote reaches the local instance over TCP', async () => {
-    const a = await nodes.start('a')
+    const a = await nodes.start('a', { local: 'reference' })
     const callers: string[] = []
     await a.provide(
       'who',

@@ -53,14 +53,17 @@ for (let id = 0; id < 3; id++) {
   await call('notify', [], { oneWay: true })
   await net.run(caller.publish('paid', id))
 }`)
-  const places = warnings.map((warning) => /at (?:Object\.)?(\w+) .*program-\d+\.mjs:\d+/.exec(warning)?.[1])
-  expect(places).toEqual(['readName', 'query', 'parseBoth', 'parseBoth', 'listAll', 'sendMail', 'book'])
-  expect(warnings[0]).toMatch(/^\[SHOAL_HANDLER_ERROR\].*users\.bug.*\nTypeError: Cannot read/)
-  expect(warnings[1]).toContain('\n  caused by Error: refused\n    at ')
-  expect(warnings[6]).toContain("the event 'paid'")
+  const place = (warning: string) => /at (?:Object\.)?(\w+) .*program-\d+\.mjs:\d+/.exec(warning)?.[1]
+  const errors = warnings.filter((warning) => warning.startsWith('[SHOAL_HANDLER_ERROR]'))
+  expect(errors.map(place)).toEqual(['readName', 'query', 'parseBoth', 'parseBoth', 'listAll', 'sendMail', 'book'])
+  expect(errors[0]).toMatch(/users\.bug.*\nTypeError: Cannot read/)
+  expect(errors[1]).toContain('\n  caused by Error: refused\n    at ')
+  expect(errors[6]).toContain("the event 'paid'")
+  // No caller receives the failure of a one-way call or an event, so it is also a fault.
+  expect(warnings.filter((warning) => !errors.includes(warning)).map(place)).toEqual(['sendMail', 'book'])
 })
 
-it('prints nothing for listed errors, refusals, cancellations and invalid input to a built-in service', async () => {
+it('prints a listed error only if no caller receives it, and no refusal, cancellation or invalid input', async () => {
   const { warnings, lines } = await run(`
 const anything = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } }
 const methods = { listed: method(), byCode: method(), refuse: method(), wait: method(), abort: method() }
@@ -88,7 +91,10 @@ await call('wait', [], { signal: cancel.signal })
 await net.advance(100)
 console.log(await net.run(caller.callCb('shoal.events', 'deliver', [1], { nodes: ['provider'] }).catch((error) => error.code)))`)
   expect(lines).toEqual([...Array(8).fill('thrown'), 'REMOTE'])
-  expect(warnings).toEqual([])
+  expect(warnings).toEqual([
+    expect.stringMatching(/^\[SHOAL_REMOTE\].*users\.listed on 'provider' failed: NO_USER/),
+    expect.stringMatching(/^\[SHOAL_REMOTE\].*shoal\.events\.paid on 'provider' failed: NO_USER/),
+  ])
 })
 
 it("keeps a caller's text on one line, and does not take it for a new place", async () => {

@@ -6,8 +6,8 @@ import { until } from '../until.js'
 
 /** The paths by which a call can reach its service, each with its node options and call options. */
 export const CALL_WAYS: readonly (readonly [string, NodeOptions, { readonly forceRemote?: boolean }])[] = [
-  ['local, by reference', {}, {}],
-  ['local, by copies', { local: 'clone' }, {}],
+  ['local, by reference', { local: 'reference' }, {}],
+  ['local, by copies', {}, {}],
   ['remote', {}, { forceRemote: true }],
 ]
 
