@@ -42,7 +42,8 @@ const config: ViteUserConfig = defineConfig({
         isolate: false,
         maxWorkers: 3,
       }),
-      group(2, { name: 'isolated', include: ISOLATED, maxWorkers: 3 }),
+      // The optimizing compilers would change the stack usage of code at a moment that depends on the machine's load.
+      group(2, { name: 'isolated', include: ISOLATED, maxWorkers: 3, execArgv: ['--no-opt', '--no-maglev'] }),
       group(3, { name: 'virtual-time', include: LONG_VIRTUAL_TIME, isolate: false, maxWorkers: 2 }),
       group(4, { name: 'waiting', include: MOSTLY_WAITING, maxWorkers: 7 }),
       group(5, {
