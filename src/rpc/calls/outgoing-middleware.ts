@@ -22,7 +22,7 @@ const GRACE_MS = 100
 export interface OutgoingContext {
   readonly service: string
   readonly method: string
-  /** The caller's own objects. If middleware reads this property, the call sends them as they are at `next()`. */
+  /** The caller's own objects. If a middleware reads them, the call sends them as they are at its `next()`. */
   readonly args: readonly unknown[]
   /**
    * The headers that will be sent: the inherited headers, the call's own headers, and any that middleware has set so
@@ -176,9 +176,13 @@ class OutgoingCallContext implements OutgoingContext {
     this.#headers = addHeaders(this.#headers, { [name]: value })
   }
 
+  onNext(): void {
+    if (this.#mayHaveChangedArgs) this.#call.sent.replace(this.#call.args)
+    this.#mayHaveChangedArgs = false
+  }
+
   send(): Call {
     this.#isSent = true
-    if (this.#mayHaveChangedArgs) this.#call.sent.replace(this.#call.args)
     return this.#headers === this.#call.headers ? this.#call : { ...this.#call, headers: this.#headers }
   }
 }

@@ -36,6 +36,8 @@ interface WrappedCall {
   readonly service: string
   readonly method: string
   readonly cast: boolean
+  /** Called whenever a middleware calls `next()`. */
+  onNext?(): void
 }
 
 /** The handler of a stream, whose `next()` resolves after the last item. */
@@ -87,6 +89,7 @@ export class MiddlewareRunner {
         if (entered)
           return Promise.reject(new Error(`middleware ${index} called next() twice: call it once and keep its result`))
         entered = true
+        call.onNext?.()
         outcome = enter(index + 1)
         return outcome
       }

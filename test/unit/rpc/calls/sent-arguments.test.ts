@@ -1,4 +1,5 @@
 /** A call sends its arguments as they were when it was made, on every path and in every attempt. */
+import { deserialize, serialize } from 'node:v8'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import {
   currentCall,
@@ -104,6 +105,12 @@ describe('a batch that is cleared after the call', () => {
     const node = await provide(undefined, { useOutgoing: [addToken] })
     expect(await insertAndClear((batch) => node.stub(Rows).insert(batch))).toEqual([whole])
   })
+
+  it('is whole if one middleware has read it and the next has waited', async () => {
+    const log: OutgoingMiddleware = (call, next) => call.args.length > 0 && next()
+    const node = await provide(undefined, { useOutgoing: [log, (_, next) => net.sleep(5).then(next)] })
+    expect(await insertAndClear((batch) => node.stub(Rows).insert(batch))).toEqual([whole])
+  })
 })
 
 it('a local handler cannot change what a broadcast sends to the other instances', async () => {
@@ -165,6 +172,7 @@ describe.each(['local', 'remote'])('in a %s call', (placement) => {
     ['a nested operator in rows of one shape', [...new Array(300).fill({ id: 1 }), { id: 1, [Symbol.for('not')]: 1 }]],
     ['an operator in a map', new Map([['age', { [Symbol.for('gte')]: 18 }]])],
     ['an operator in the result of toJSON', { toJSON: () => ({ [Symbol.for('notIn')]: [1] }) }],
+    ['an operator of Sequelize 7', { deletedAt: { [Symbol.for('isNot')]: null } }],
     ['only a private symbol', { [Symbol('or')]: [] }],
   ])('a filter with %s is refused', async (_, filter) => {
     const refusal = { code: 'INVALID_ARGUMENT', executed: 'no', message: expect.stringContaining('has a symbol key') }
@@ -195,5 +203,35 @@ describe.each(['local', 'remote'])('in a %s call', (placement) => {
     const user = { name: 'Ada', password: 'secret', toJSON: () => ({ name: 'Ada', password: 'secret' }) }
     const view = { toJSON: () => ({ ...user, password: undefined }) }
     await expect(insert(1, () => view)).rejects.toThrow('list the fields to send')
+  })
+})
+
+describe('with a custom codec', () => {
+  const OR = Symbol.for('or')
+  const filter = { where: new Map([['notes', [{ [OR]: [1] }]]]) }
+
+  async function insert(batch: unknown, decode: (bytes: Uint8Array) => unknown = deserialize): Promise<unknown> {
+    const node = await provide(undefined, { rpc: { codec: { name: 'v8', encode: serialize, decode } } })
+    return net.run(node.stub(Rows).insert(batch))
+  }
+
+  it('a filter is refused if the codec drops its operator', async () => {
+    const refusal = { code: 'INVALID_ARGUMENT', executed: 'no', message: expect.stringContaining('has a symbol key') }
+    await expect(insert(filter)).rejects.toMatchObject(refusal)
+    expect(received).toEqual([])
+  })
+
+  it('a filter is sent if the codec keeps its operator', async () => {
+    await insert(filter, () => [filter])
+    expect(received).toEqual([filter])
+  })
+
+  it('a circular value is sent, and so is a row that remembers its filter', async () => {
+    const row = Object.assign(Object.create({ toJSON() {} }), { options: { [OR]: [1] } })
+    row.self = [row]
+    const batch: unknown[] = [row]
+    batch.push(batch)
+    await insert(batch)
+    expect(received).toHaveLength(1)
   })
 })

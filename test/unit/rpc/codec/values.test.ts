@@ -218,7 +218,7 @@ describe('a value that cannot be serialized is refused with its path', () => {
     ['args[0].data.f is a function', [Object.assign(new Error('x'), { data: { f() {} } })]],
     ['args[0].key.f is a function', [new Map([['key', { f() {} }]])]],
     ['args[0].__proto__ is a key', [JSON.parse('{"__proto__":{"x":1}}')]],
-    ['args[0].self refers back to args[0]: circular references cannot be sent', [cyclic]],
+    ['args[0].self refers back to args[0]: circular references cannot be sent, so refer to it by an ID', [cyclic]],
     ['args[0].user.posts[1].author refers back to args[0].user: ', [{ user: author }]],
     ['args[0][0].members refers back to args[0]: ', [group]],
     ['args[0].data[1].failure refers back to args[0]: ', [failure]],
