@@ -110,6 +110,8 @@ export function isIndivisible(stream: object): boolean {
 export function hasLostItsStart(stream: object): boolean {
   if (!isNodeStream(stream) || !isIndivisible(stream) || stream.readableDidRead !== true) return false
   if (!isFlowing(stream)) return stream.readableEnded === true
+  // A listener that was added in this turn of the event loop has taken nothing from a stream that was paused.
+  if (Reflect.get(stream, '_readableState')?.resumeScheduled === true) return false
   // After `once('data')` and `unshift`, a stream flows, but keeps its bytes until the next turn of the event loop.
   return stream.listenerCount('data') > 0 || stream.readableLength === 0
 }

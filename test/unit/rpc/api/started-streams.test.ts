@@ -82,6 +82,15 @@ describe.each(['local', 'remote'])('with a %s handler', (place) => {
     expect(await upload(file)).toBe('start end')
   })
 
+  it('an upload is whole if it gets a listener after its first bytes were put back', async () => {
+    const { upload } = await start()
+    const file = openFile()
+    await once(file, 'readable')
+    file.unshift(file.read(2))
+    await new Promise(setImmediate)
+    expect(await upload(file.on('data', () => {}))).toBe('start end')
+  })
+
   it('an upload has the rest of a paused stream whose header was skipped', async () => {
     const { upload } = await start()
     const file = openFile()
