@@ -63,7 +63,9 @@ export function createRouteCaller(node: ShoalNode, options: GatewayOptions): Rou
       const merged = inputOf(route, { segments, query, body, ignoreQuery })
       const checked = mayBeInexact ? await resolveInexact(definition.schemas?.input, merged) : { value: merged }
       if ('refusal' in checked) throw badRequest(checked.refusal)
-      const input = route.mayLackContract() ? await validatedInput(node, route, checked.value) : checked.value
+      const input = route.mayLackContract()
+        ? await validatedInput(node, route, checked.value, { retry, signal: request.signal })
+        : checked.value
       const args = upload === undefined ? [input] : [input, upload]
       const callOptions: CallCbOptions = {
         signal: request.signal,

@@ -1,17 +1,32 @@
 /** Validates the input of a route for a provider that does not have the contract. */
 import { listedFields } from '../../base/listed-fields.js'
 import { schemaFaults } from '../../base/schema-faults.js'
-import type { ShoalNode } from '../../index.js'
+import type { CallCbOptions, ShoalNode } from '../../index.js'
+import type { ServedRoute } from '../provider-check.js'
 import { badRequest, Problem } from '../responses/problem.js'
-import type { Route } from '../routes.js'
+
+/** About as long as the retries of a stub last. */
+const WAIT_MS_MAX = 10_000
 
 /**
  * Resolves with the listed fields, without the schema's defaults and transforms, because the handler may run the schema
  * too. Rejects with a `Problem`, or with the error of a check.
  */
-export async function validatedInput(node: ShoalNode, route: Route, input: unknown): Promise<unknown> {
+export async function validatedInput(
+  node: ShoalNode,
+  route: ServedRoute,
+  input: unknown,
+  { retry, signal }: CallCbOptions,
+): Promise<unknown> {
   const schema = route.definition.schemas?.input
   if (schema === undefined) return input
+  if (retry === true && node.getInstances(route.contract.name).length === 0) {
+    const timeout = Math.min(route.definition.timeout ?? WAIT_MS_MAX, WAIT_MS_MAX)
+    await node.waitForServices([route.contract.name], { timeout, signal }).catch(() => {
+      throw new Problem(503, 'NO_INSTANCES')
+    })
+    if (!route.mayLackContract()) return input
+  }
   const listed = await listedFields(schema, input)
   if (listed.kind === 'listed') return listed.value
   // The provider may turn out to have the contract, and a check that reads its call passes only there.

@@ -102,6 +102,14 @@ describe('for a provider with the contract, the gateway', () => {
     expect(await clientOf(contractOf(method({ http: 'GET /', output: Id })))()).toEqual([200, '{"id":1,"added":2}'])
   })
 
+  it('passes on the whole input of a request that waits for the first instance', async () => {
+    const send = clientOf(contractOf(method({ http: 'POST /', input: Id })), { retry: true })
+    const newer = contractOf(method({ input: Id.extend({ discount: z.int() }) }))
+    const unanswered = await send(json({ id: 1 }))
+    void web.clock.sleep(500).then(() => provider.provide(newer, { run: (input: unknown) => input } as never))
+    expect([unanswered[0], await send(json({ id: 1, discount: 5 }))]).toEqual([503, [200, '{"id":1,"discount":5}']])
+  })
+
   it('blames no client for a check that reads the call, before the first instance or during a restart', async () => {
     const input = Id.refine(() => currentCall() !== undefined)
     const Shop = contractOf(method({ http: 'POST /', input }))
