@@ -1,7 +1,7 @@
 /** Validates the input of a route for a provider that does not have the contract. */
 import { listedFields } from '../../base/listed-fields.js'
 import { schemaFaults } from '../../base/schema-faults.js'
-import type { CallCbOptions, ShoalNode } from '../../index.js'
+import type { ShoalNode } from '../../index.js'
 import type { ServedRoute } from '../provider-check.js'
 import { badRequest, Problem } from '../responses/problem.js'
 
@@ -16,7 +16,7 @@ export async function validatedInput(
   node: ShoalNode,
   route: ServedRoute,
   input: unknown,
-  { retry, signal }: CallCbOptions,
+  { retry, signal }: { readonly retry: boolean | undefined; readonly signal: AbortSignal },
 ): Promise<unknown> {
   const schema = route.definition.schemas?.input
   if (schema === undefined) return input
