@@ -333,12 +333,19 @@ describe('failures', () => {
     expect(await read(lost)).toEqual({ title: 'Bad Gateway', status: 502, code: 'CONNECTION_LOST', executed: 'maybe' })
   })
 
-  it('with the retry option a request waits for an instance', async () => {
+  it('with the retry option a request waits for the first instance, and for one that restarts', async () => {
     const node = await nodes.start('a')
-    const response = createGateway(node, [Shop], { retry: true }).fetch(new Request('http://shop.test/orders/1'))
-    await until('it waits', () => node.inspect().rpc.retryPauses > 0)
+    const gateway = createGateway(node, [Shop], { retry: true })
+    const waitForServices = vi.spyOn(node, 'waitForServices')
+    const early = gateway.fetch(new Request('http://shop.test/orders/1'))
+    await until('the first request waits', () => waitForServices.mock.calls.length > 0)
+    const registration = await node.provide(Shop, shop().handlers)
+    expect((await early).status).toBe(200)
+    await registration.stop()
+    const later = gateway.fetch(new Request('http://shop.test/orders/1'))
+    await until('the second request waits', () => node.inspect().rpc.retryPauses > 0)
     await node.provide(Shop, shop().handlers)
-    expect((await response).status).toBe(200)
+    expect((await later).status).toBe(200)
   })
 
   it('a refusal by authorize is a 403, or a 401 if its reason starts with 401', async () => {
