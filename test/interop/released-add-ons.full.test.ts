@@ -118,10 +118,10 @@ describe.skipIf(!isInHistory(RELEASE))(`a cluster of release ${RELEASE} and this
         },
         { group: 'mailer', retries: 3 },
       )
-      const { id } = await until('the group is known', async () => {
-        const receipt = await publisher.publish('orders.placed', 42, { receipt: true })
-        return receipt.groups.includes('mailer') && receipt
-      })
+      await subscriber.subscribe('ready', () => {})
+      await until('the subscriptions are known', async () => (await publisher.publish('ready', null)) > 0)
+      const { id, groups } = await publisher.publish('orders.placed', 42, { receipt: true })
+      expect(groups).toEqual(['mailer'])
       await until('the event has been handled', () => deliveries.length > 1 && publisher.inspect().events.held === 0)
       expect(deliveries).toEqual([0, 1].map((retry) => ({ data: 42, id, retry })))
     })

@@ -33,5 +33,5 @@ it('keeps the guarantees of keyed state while saves conflict and fail', async ()
 })
 
 itInFullSuite('keeps the guarantees of keyed state under every kind of fault', async () => {
-  expect((await sweep(longerForRelease(30, 100))).missing()).toEqual([])
+  expect((await sweep(longerForRelease(60, 100))).missing()).toEqual([])
 })
