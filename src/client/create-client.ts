@@ -14,6 +14,7 @@ import type { Environment } from '../node/options/environment.js'
 import type { NodeOptions, RpcNodeOptions } from '../node/options/options.js'
 import { explainWithVariables, warnOfUnknownVariables } from '../node/options/process-environment.js'
 import { type ResolvedOptions, resolveOptions } from '../node/options/resolve-options.js'
+import { budgetFor } from '../node/process-budget.js'
 import { ServiceAbsences } from '../node/service-absences.js'
 import type { ShoalNode } from '../node/shoal-node.js'
 import type { NodeOrClient } from '../node/shutdown/close-on-signal.js'
@@ -115,6 +116,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
   const report = (error: Error): void => (log === undefined ? warnOfFault(error) : log.handleFault(error))
   const common = {
     runtime,
+    budget: budgetFor(runtime),
     cluster: options.cluster,
     node: options.name,
     bind: options.rpcBind,

@@ -1,6 +1,8 @@
+import type { MemoryBudget } from '../base/memory-budget.js'
+
 /** The memory from which the limits for pending, queued and held events follow. */
 export interface EventMemory {
-  readonly heapLimitBytes: () => number
+  readonly budget: MemoryBudget
   /** Whether the process is near the memory limit of its container. */
   readonly isLow: () => boolean
 }

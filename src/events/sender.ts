@@ -5,6 +5,7 @@
 import type { Clock } from '../base/clock.js'
 import { Deadlines } from '../base/deadlines.js'
 import { messageOf } from '../base/names.js'
+import { within } from '../base/promises.js'
 import type { Rpc } from '../rpc/index.js'
 import { Backlogs, type QueuedEvent } from './backlogs/backlogs.js'
 import { UnresponsiveNodes } from './backlogs/unresponsive-nodes.js'
@@ -42,6 +43,8 @@ interface SenderParts extends MemberChoiceParts {
 const OVERDUE_MS = 1_000
 /** Approximate memory of a pending delivery and its `publish`, without the event's data. */
 const DELIVERY_BYTES = 6_144
+/** How often the first waiting event is offered to a node that has no memory for it. */
+const OFFER_MS = 100
 const UNANSWERED = 'it has not answered yet'
 /** The reason in the receipt and the fault for an event that could not be queued. */
 export const BACKLOG_FULL = 'OVERLOADED: the node is unresponsive or too slow, and the queue of its events is full'
@@ -52,6 +55,8 @@ export class Sender {
   readonly #unresponsive: UnresponsiveNodes
   /** The queued deliveries of one event to many nodes share one decoded copy while any of them is in flight. */
   readonly #restored = new WeakMap<StoredEvent, WeakRef<PublishedEvent>>()
+  /** For each node and group, the end of the line of events that wait for that node to have memory. */
+  readonly #lines = new Map<string, Promise<unknown>>()
 
   constructor(parts: SenderParts) {
     const { clock, memory } = parts
@@ -161,6 +166,44 @@ export class Sender {
     return published
   }
 
+  /** A queued event has no deadline here, because its `publish` does not wait for it. */
+  #mayWaitForMemory({ deadlineAt }: ReceiptBuilder, node: string): boolean {
+    return Number.isFinite(deadlineAt) && this.#parts.memory.budget.admits(`the events that wait for '${node}'`)
+  }
+
+  /** Lets `publish` wait, up to its timeout, for a node whose handlers hold too much memory. */
+  async #sendWhenRoom(
+    builder: ReceiptBuilder,
+    published: PublishedEvent,
+    to: Target,
+    refusal: DeliveryOutcome,
+  ): Promise<void> {
+    const { rpc, clock, memory, isClosed, store } = this.#parts
+    const [key, account] = [`${to.node} ${to.groups}`, `the events that wait for '${to.node}'`]
+    const stored = store(published)
+    const release = memory.budget.hold(account, [published.data, stored.bytes])
+    memory.budget.charge(account, DELIVERY_BYTES)
+    const leftMs = (): number => Math.ceil(builder.deadlineAt - clock.monotonicMs())
+    const previous = this.#lines.get(key)
+    const offer = async (): Promise<DeliveryOutcome> => {
+      let outcome: DeliveryOutcome = { ...refusal, refused: to.groups }
+      if (previous !== undefined) await within(previous, leftMs(), clock)
+      for (let pauses = previous === undefined; outcome.isFull && leftMs() > OFFER_MS && !isClosed(); pauses = true) {
+        if (pauses) await new Promise<void>((resolve) => void clock.setTimeout(resolve, OFFER_MS))
+        outcome = await deliver(rpc, { ...this.#restore(stored, to), timeout: Math.max(1, leftMs()) }, to)
+      }
+      return outcome
+    }
+    const offered = offer()
+    const ended = offered.catch(() => {})
+    this.#lines.set(key, ended)
+    await ended
+    if (this.#lines.get(key) === ended) this.#lines.delete(key)
+    release()
+    memory.budget.charge(account, -DELIVERY_BYTES)
+    await this.#settle(builder, published, to, { ...(await offered), isFull: false })
+  }
+
   /** Records a node's outcome in the receipt, and fails over to another member for each group that refused. */
   async #settle(
     builder: ReceiptBuilder,
@@ -196,6 +239,8 @@ export class Sender {
     const tried = [...refusedBy, node]
     const failovers = refused.map((group) => {
       const next = chooseMember(this.#parts, this.#untriedMembers(event, group, to), published.localFirst)
+      if (next === undefined && outcome.isFull === true && this.#mayWaitForMemory(builder, node))
+        return this.#sendWhenRoom(builder, published, { ...to, groups: [group] }, outcome)
       if (next === undefined) return miss(group)
       const target = { node: next, groups: [group], refusedBy: tried }
       return this.send(builder, this.#asPublished(builder, published, next), target)

@@ -3,9 +3,11 @@
  * command. It extends Socket.IO's in-memory adapter, because Socket.IO's cluster adapter cannot stop waiting for the
  * acknowledgements of a server that has died.
  */
+
 import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter'
 import { ChurnSet } from '../base/churn-map.js'
 import { asError, invalidInput } from '../base/errors.js'
+import { budgetOf } from '../base/memory-budget.js'
 import { checkOptions, checkValue, mustBe } from '../base/options.js'
 import type { ShoalNode } from '../index.js'
 import type { Command } from './message.js'
@@ -92,11 +94,19 @@ class ShoalAdapter extends Adapter {
   readonly #waits = new ChurnSet<() => void>()
   /** Undefined unless the server has the option `connectionStateRecovery`. */
   readonly #sessions: Sessions | undefined
+  readonly #closed = new AbortController()
 
   constructor(nsp: unknown, node: ShoalNode, servers: Servers) {
     super(nsp)
     const recovery = this.nsp.server.opts?.connectionStateRecovery
-    if (recovery) this.#sessions = new Sessions(recovery.maxDisconnectionDuration, Math.random().toString(36).slice(2))
+    if (recovery)
+      this.#sessions = new Sessions(
+        recovery.maxDisconnectionDuration,
+        Math.random().toString(36).slice(2),
+        budgetOf(node),
+      )
+    // The budget outlives the node, so the log must leave it when either the adapter or the node closes.
+    if (recovery) void node.clock.sleep(Infinity, { signal: this.#closed.signal }).then(() => this.#sessions?.close())
     // Every server has the main namespace, so its adapter releases the clients of all namespaces.
     if (this.nsp.name === '/') node.on('shutdown', this.#handleShutdown)
     this.#node = node
@@ -110,6 +120,7 @@ class ShoalAdapter extends Adapter {
   override close(): Promise<void> {
     this.#node.off('shutdown', this.#handleShutdown)
     for (const end of this.#waits) end()
+    this.#closed.abort()
     return this.#servers.remove(this.nsp.name, this.#adapterId)
   }
 

@@ -7,6 +7,8 @@
  * has missed a discarded event.
  */
 import type { BroadcastOptions, Session } from 'socket.io-adapter'
+import type { MemoryBudget } from '../base/memory-budget.js'
+import { sizeOf } from '../base/value-size.js'
 
 /** What Socket.IO saves of a client. `sid` is the socket ID, and `pid` is a secret that only the client knows. */
 export type SavedSession = Omit<Session, 'missedPackets'>
@@ -35,6 +37,7 @@ interface StoredEvent {
   readonly rooms: ReadonlySet<string>
   readonly except: ReadonlySet<string> | undefined
   readonly data: unknown[]
+  readonly bytes: number
   readonly expiresAt: number
 }
 
@@ -44,6 +47,8 @@ interface RoomChange {
   readonly room: string
 }
 
+/** The memory of a stored event without its data. */
+const EVENT_BYTES = 400
 export const SESSIONS_MAX = 100_000
 export const EVENTS_MAX = 100_000
 export const ROOM_CHANGES_MAX = 300_000
@@ -56,6 +61,9 @@ const DETECTION_MS = 60_000
 export class Sessions {
   readonly #durationMs: number
   readonly #offsetPrefix: string
+  readonly #budget: MemoryBudget
+  /** The log keeps the application's own objects, which many events may share. */
+  readonly #counted = new WeakSet<object>()
   readonly #bySid = new Map<string, Client>()
   readonly #byPid = new Map<string, Client>()
   /** Oldest first. */
@@ -69,7 +77,8 @@ export class Sessions {
   #eventCount = 0
 
   /** `storeId` must be unique, because a client may present an offset that it received from another server. */
-  constructor(durationMs: number, storeId: string) {
+  constructor(durationMs: number, storeId: string, budget: MemoryBudget) {
+    this.#budget = budget
     this.#durationMs = durationMs
     this.#offsetPrefix = `${storeId}.`
   }
@@ -121,8 +130,11 @@ export class Sessions {
    */
   record(values: readonly unknown[], { rooms, except }: BroadcastOptions, now: number): unknown[] {
     const data = [...values, this.#offsetPrefix + this.#next]
-    this.#log.set(this.#next++, { data, rooms, except, expiresAt: now + this.#durationMs + DETECTION_MS })
+    const { heap, outside } = sizeOf(data, this.#counted)
+    const bytes = EVENT_BYTES + heap + outside
+    this.#log.set(this.#next++, { data, bytes, rooms, except, expiresAt: now + this.#durationMs + DETECTION_MS })
     this.#eventCount++
+    this.#budget.chargeCache(this, bytes)
     this.#trimLog(now)
     return data
   }
@@ -207,11 +219,25 @@ export class Sessions {
       if ('data' in entry) {
         const isFull = this.#eventCount > EVENTS_MAX || this.#log.size - this.#eventCount > ROOM_CHANGES_MAX
         if (entry.expiresAt >= now && !isFull) return
-        this.#markRecipients(entry, this.#first)
-        this.#eventCount--
-      } else if (this.#bySid.has(entry.client.sid)) this.#applyAtLogStart(entry)
-      this.#log.delete(this.#first++)
+      }
+      this.evictOldest()
     }
+  }
+
+  evictOldest(): void {
+    const entry = this.#log.get(this.#first)
+    if (entry === undefined) return
+    if ('data' in entry) {
+      this.#markRecipients(entry, this.#first)
+      this.#eventCount--
+      this.#budget.chargeCache(this, -entry.bytes)
+    } else if (this.#bySid.has(entry.client.sid)) this.#applyAtLogStart(entry)
+    this.#log.delete(this.#first++)
+  }
+
+  /** Returns the memory of the log to the budget. */
+  close(): void {
+    while (this.#log.size > 0) this.evictOldest()
   }
 
   #markRecipients({ rooms, except }: StoredEvent, position: number): void {

@@ -22,11 +22,6 @@ import { Backpressure } from './backpressure.js'
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
 /** Memory for the calls in flight from one queue. A single larger event is sent alone. */
 const WINDOW_BYTES_MAX = 4 * 1024 * 1024
-/**
- * The fractions of the heap limit for all queues together, for their reserve, and for all of their windows. The data of
- * queued events is outside the heap, but their overhead is not, so the overhead has a lower limit that includes the reserve.
- */
-const HEAP_SHARES = { queues: 1 / 8, reserve: 1 / 2, overhead: 3 / 16, windows: 1 / 32 }
 /** Approximate memory of a queued event, and of its entry in one queue, without the event's data and headers. */
 const QUEUED_OVERHEAD_BYTES = 1_024
 const ENTRY_BYTES = 256
@@ -74,7 +69,6 @@ export class Backlogs {
   readonly #memory: EventMemory
   /** The number of queues that contain each event. */
   readonly #queueCounts = new Map<StoredEvent, number>()
-  #totalBytes = 0
   #onEmpty = (): void => {}
 
   /** The backlogs own `deadlines`, and close it. */
@@ -84,6 +78,10 @@ export class Backlogs {
     this.#deadlines = deadlines
     this.#send = send
     this.#batcher = new TaskBatcher(clock)
+  }
+
+  get #totalBytes(): number {
+    return this.#memory.budget.heldBy(this)
   }
 
   /** The number of events in all queues and windows. */
@@ -153,7 +151,7 @@ export class Backlogs {
         if (!backpressure.isProgressing && this.#exceedsStalledLimit(backlog)) this.#evictFirst(backlog)
       })
     }
-    const usesReserve = this.#totalBytes - queuedSizeOf(event) > this.#memory.heapLimitBytes() * HEAP_SHARES.queues
+    const usesReserve = this.#totalBytes - queuedSizeOf(event) > this.#memory.budget.ceiling('queuedEvents')
     const mustWait = usesReserve || backpressure.waiting > 0 || this.#isTooLongForMemory(backlog)
     return mustWait ? backpressure.wait(event, deadlineAt) : undefined
   }
@@ -183,7 +181,7 @@ export class Backlogs {
   /** Whether the node may have stalled, and has more queued events than a stalled node may have. */
   #exceedsStalledLimit(backlog: Backlog): boolean {
     if (!backlog.wasUnresponsive || (backlog.backpressure.hasReplied && !backlog.isCapped)) return false
-    const bytesMax = Math.min(BACKLOG_BYTES_MAX, this.#memory.heapLimitBytes() * HEAP_SHARES.queues)
+    const bytesMax = Math.min(BACKLOG_BYTES_MAX, this.#memory.budget.ceiling('queuedEvents'))
     return backlog.queuedBytes > bytesMax || this.#isTooLongForMemory(backlog)
   }
 
@@ -196,7 +194,7 @@ export class Backlogs {
    * always wait, which is enough to slow down a loop that awaits `publish`.
    */
   #lacksMemoryToWait(backlog: Backlog): boolean {
-    const reserveBytes = this.#totalBytes - this.#memory.heapLimitBytes() * HEAP_SHARES.queues
+    const reserveBytes = this.#totalBytes - this.#memory.budget.ceiling('queuedEvents')
     return reserveBytes > LOW_MEMORY_BYTES && backlog.backpressure.waiting > 0 && this.#isTooLongForMemory(backlog)
   }
 
@@ -215,7 +213,7 @@ export class Backlogs {
 
   /** Evicts events from longer queues until the event fits. Returns false if the event itself must give way. */
   #makeRoom(backlog: Backlog, event: QueuedEvent): boolean {
-    while (this.#totalBytes > this.#memory.heapLimitBytes() * HEAP_SHARES.queues) {
+    while (this.#totalBytes > this.#memory.budget.ceiling('queuedEvents')) {
       let longest = backlog
       for (const other of this.#byNode.values()) if (other.queuedBytes > longest.queuedBytes) longest = other
       // Queues of about the same length do not evict each other's events.
@@ -237,12 +235,14 @@ export class Backlogs {
 
   /** The reserve is limited, because an application that does not await `publish` cannot be slowed down. */
   #hasReserve(): boolean {
-    const { queues, reserve, overhead } = HEAP_SHARES
+    const { budget } = this.#memory
     let overheadBytes = this.#queueCounts.size * QUEUED_OVERHEAD_BYTES
     for (const { queue, backpressure } of this.#byNode.values())
       overheadBytes += queue.size * ENTRY_BYTES + backpressure.waiting * WAIT_BYTES
-    const heapBytes = this.#memory.heapLimitBytes()
-    return this.#totalBytes <= heapBytes * (queues + reserve) && overheadBytes <= heapBytes * overhead
+    return (
+      this.#totalBytes <= budget.ceiling('queuedEventsWithWaits') &&
+      overheadBytes <= budget.ceiling('queuedEventsInHeap')
+    )
   }
 
   #takeFirst(backlog: Backlog): QueuedEvent | undefined {
@@ -257,14 +257,15 @@ export class Backlogs {
   #account(backlog: Backlog, event: QueuedEvent, change: 1 | -1): void {
     const count = addCount(this.#queueCounts, event.stored, change)
     const isOnlyEntry = count === (change === 1 ? 1 : 0)
-    this.#totalBytes += change * (isOnlyEntry ? queuedSizeOf(event) : ENTRY_BYTES)
     backlog.queuedBytes += change * queuedSizeOf(event)
+    if (isOnlyEntry) this.#memory.budget.charge(this, change * QUEUED_OVERHEAD_BYTES, change * event.stored.size)
+    else this.#memory.budget.charge(this, change * ENTRY_BYTES)
   }
 
   #fillWindow(backlog: Backlog): void {
     // Stalled nodes must not shrink the window of a node that answers.
     const nodes = this.#answering.has(backlog) ? this.#answering.size : this.#byNode.size
-    const share = (this.#memory.heapLimitBytes() * HEAP_SHARES.windows) / nodes
+    const share = this.#memory.budget.ceiling('queuedEventsInFlight') / nodes
     while (backlog.inFlightBytes < Math.min(WINDOW_BYTES_MAX, share)) {
       const event = this.#takeFirst(backlog)
       if (event === undefined) return

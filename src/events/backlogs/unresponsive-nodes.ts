@@ -9,8 +9,6 @@ import { Deadlines, type Expiring } from '../../base/deadlines.js'
 import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.js'
 
 const REPLY_TIMEOUT_MS = 1_000
-/** The fractions of the heap limit for all pending calls, and for those that a node may have even beyond that limit. */
-const HEAP_SHARES = { total: 1 / 4, guaranteed: 1 / 1_024 }
 
 export class UnresponsiveNodes {
   readonly #now: () => number
@@ -19,7 +17,6 @@ export class UnresponsiveNodes {
   readonly #memory: EventMemory
   readonly #pendingBytes = new Map<string, number>()
   readonly #repliedAt = new Map<string, number>()
-  #totalBytes = 0
 
   constructor(clock: Clock, memory: EventMemory) {
     this.#memory = memory
@@ -42,10 +39,10 @@ export class UnresponsiveNodes {
 
   /** Whether pending calls take too much memory for another call to this node. */
   isAtLimit(node: string): boolean {
-    const heap = this.#memory.heapLimitBytes()
-    const isOverTotal = this.#totalBytes > heap * HEAP_SHARES.total
-    if (!isOverTotal && !(this.#totalBytes > LOW_MEMORY_BYTES && this.#memory.isLow())) return false
-    return (this.#pendingBytes.get(node) ?? 0) > heap * HEAP_SHARES.guaranteed
+    const { budget, isLow } = this.#memory
+    const totalBytes = budget.heldBy(this)
+    if (totalBytes <= budget.ceiling('pendingEvents') && !(totalBytes > LOW_MEMORY_BYTES && isLow())) return false
+    return (this.#pendingBytes.get(node) ?? 0) > budget.ceiling('pendingEventsOfNode')
   }
 
   /**
@@ -81,7 +78,7 @@ export class UnresponsiveNodes {
   }
 
   #account(node: string, bytes: number): void {
-    this.#totalBytes += bytes
+    this.#memory.budget.charge(this, bytes)
     if (addCount(this.#pendingBytes, node, bytes) === 0) this.#repliedAt.delete(node)
   }
 }

@@ -1,9 +1,9 @@
 /** Reports the held events that this node gives up: each one to the dead-letter hooks, and all of them as a fault. */
-
 import { inIsolatedContext } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
-import { asError, type ShoalError } from '../../base/errors.js'
+import { asError, RpcError, type ShoalError } from '../../base/errors.js'
 import { createFault, FaultLimiter } from '../../base/faults.js'
+import type { MemoryBudget } from '../../base/memory-budget.js'
 import { messageOf } from '../../base/names.js'
 import { within } from '../../base/promises.js'
 import type { PayloadCodec } from '../../rpc/index.js'
@@ -39,6 +39,7 @@ export interface DeadLetter {
 export type DeadLetterHook = (letter: DeadLetter) => unknown
 
 interface DeadLettersParts {
+  readonly budget: MemoryBudget
   readonly clock: Clock
   readonly codec: PayloadCodec
   readonly drops: DropCounter
@@ -77,7 +78,16 @@ export class DeadLetters {
     if (first === undefined) return
     const key = reason === 'closed' ? reason : `given-up ${first.group}`
     this.#parts.drops.record(key, events.length, faultMessage(first, events.length, reason, detail), 'given-up')
-    for (const held of events) for (const { hook } of this.#hooks) void this.#run(hook, held, reason, detail)
+    for (const held of events) for (const { hook } of this.#hooks) this.#run(hook, held, reason, detail)
+  }
+
+  /** Throws OVERLOADED while the unstored letters of a group fill the memory, because more events would add to them. */
+  assertMemory(event: string, groups: readonly string[]): void {
+    const { budget } = this.#parts
+    const full = this.#running === 0 ? undefined : groups.map(accountOf).find((account) => !budget.admits(account))
+    if (full === undefined) return
+    const message = `'${event}' was not published: an onDeadLetter hook is too slow, so ${budget.describe(full)}`
+    throw new RpcError('OVERLOADED', message, { executed: 'no' })
   }
 
   /** Waits for the running hooks. Returns `undefined` if there are none. */
@@ -93,26 +103,39 @@ export class DeadLetters {
     })
   }
 
-  async #run(hook: DeadLetterHook, held: HeldEntry, reason: GiveUpReason, message: string): Promise<void> {
-    const { stored, group, failures: attempts } = held
-    const { id, event, bytes, headers } = stored
-    this.#running++
-    await undefined // The hook may publish, so it must not run while the queues are being changed.
-    try {
-      const data = decodeDataLeniently(this.#parts.codec, bytes)
+  #run(hook: DeadLetterHook, held: HeldEntry, reason: GiveUpReason, message: string): void {
+    const { budget, codec } = this.#parts
+    const { group, failures: attempts } = held
+    const { id, event, headers } = held.stored
+    let bytes: Uint8Array | undefined = held.stored.bytes
+    let release: (() => void) | undefined
+    const start = (): unknown => {
+      const data = decodeDataLeniently(codec, bytes as Uint8Array)
       const letter = { id, event, group, data, headers: { ...headers }, attempts, reason, message }
-      await inIsolatedContext(() => hook(letter))
-    } catch (cause) {
-      this.#reportFailure(held, cause)
+      bytes = undefined // A slow hook must not keep the encoded copy too.
+      release = budget.hold(accountOf(group), letter)
+      return inIsolatedContext(() => hook(letter))
     }
-    if (--this.#running === 0) this.#onIdle()
+    this.#running++
+    // The hook may publish, so it must not run while the queues are being changed.
+    void Promise.resolve()
+      .then(start)
+      .catch((cause: unknown) => this.#reportFailure(event, id, cause))
+      .then(() => {
+        release?.()
+        if (--this.#running === 0) this.#onIdle()
+      })
   }
 
-  #reportFailure({ stored: { event, id } }: HeldEntry, cause: unknown): void {
+  #reportFailure(event: string, id: string, cause: unknown): void {
     if (this.#limiter.add('hook') === undefined) return
     const message = `an onDeadLetter hook failed for the event '${event}' (${id}): ${messageOf(asError(cause))}`
     this.#parts.onFault(createFault('HOOK_FAILED', 'dead-letter', message, cause))
   }
+}
+
+function accountOf(group: string): string {
+  return `the dead letters of the group '${group}'`
 }
 
 function faultMessage({ stored, group }: HeldEntry, count: number, reason: GiveUpReason, detail: string): string {

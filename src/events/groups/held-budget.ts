@@ -56,6 +56,8 @@ export class HeldBudget {
     const usage = this.#usageOf(group)
     usage[resource] += amount
     this.#total[resource] += amount
+    if (resource === 'events') this.#memory.budget.charge(this, amount * EVENT_OVERHEAD_BYTES)
+    else if (resource === 'bytes') this.#memory.budget.charge(this, 0, amount)
     if (usage.events + usage.bytes + usage.inFlight === 0) this.#byGroup.delete(group)
     else this.#byGroup.set(group, usage)
   }
@@ -126,7 +128,7 @@ export class HeldBudget {
   }
 
   #scaled(limit: number): number {
-    return Math.ceil(limit * Math.min(1, this.#memory.heapLimitBytes() / FULL_HEAP_BYTES))
+    return Math.ceil(limit * Math.min(1, this.#memory.budget.heapLimitBytes / FULL_HEAP_BYTES))
   }
 }
 

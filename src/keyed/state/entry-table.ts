@@ -4,6 +4,7 @@
  */
 import { inIsolatedContext } from '../../base/async-context.js'
 import { LinkedList, type ListNode } from '../../base/linked-list.js'
+import { budgetOf } from '../../base/memory-budget.js'
 import { isCompatible } from '../../base/versions.js'
 import type { Contract, NodeEvents, ShoalNode } from '../../index.js'
 import { defineService } from '../../rpc/index.js'
@@ -23,6 +24,8 @@ const RELOAD_GROUP = 50
 interface Slot<State, Key extends string | number> {
   readonly entry: Entry<State, Key>
   readonly list: LinkedList<Slot<State, Key>>
+  /** What an unused key takes from the memory budget. */
+  readonly bytes: number
   usedAt: number
 }
 
@@ -126,19 +129,27 @@ export class EntryTable<State, Key extends string | number> {
     const list = entry.isInUse ? this.#inUse : this.#unused
     if (!entry.isInUse && !entry.isOwner) this.#remove(slot)
     else if (list !== slot.value.list) {
-      slot.value.list.remove(slot)
+      this.#remove(slot)
       this.#add(entry, list)
       this.#evict()
     }
   }
 
   #add(entry: Entry<State, Key>, list: LinkedList<Slot<State, Key>>): void {
-    this.#slots.set(String(entry.key), list.add({ entry, list, usedAt: this.#node.clock.now() }))
+    const bytes = list === this.#unused ? entry.bytes : 0
+    this.#slots.set(String(entry.key), list.add({ entry, list, bytes, usedAt: this.#node.clock.now() }))
+    if (bytes > 0) budgetOf(this.#node).chargeCache(this, bytes)
   }
 
   #remove(slot: ListNode<Slot<State, Key>>): void {
     slot.value.list.remove(slot)
     this.#slots.delete(String(slot.value.entry.key))
+    if (slot.value.bytes > 0) budgetOf(this.#node).chargeCache(this, -slot.value.bytes)
+  }
+
+  /** Called by the memory budget. */
+  evictOldest(): void {
+    if (this.#unused.first !== undefined) this.#remove(this.#unused.first)
   }
 
   #evict(): void {

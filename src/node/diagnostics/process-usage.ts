@@ -4,6 +4,7 @@
  */
 import { totalmem } from 'node:os'
 import { tryOrUndefined } from '../../base/errors.js'
+import type { MemoryLimits } from '../../base/memory-budget.js'
 import { builtinModule, runtimeName } from '../../base/platform.js'
 import { version1Limits } from './cgroup-limit.js'
 import { oldGenerationLimit } from './heap-limit.js'
@@ -54,6 +55,11 @@ export function memoryUsage(): MemoryUsage {
   const containerUsed = limitBytes === undefined ? 0 : (privateBytes() || residentBytes) / limitBytes
   const used = Math.max(heapBytes / heapLimitBytes, containerUsed)
   return { residentBytes, limitBytes, heapBytes, heapLimitBytes, used: Math.min(1, used) }
+}
+
+export function memoryLimits(): MemoryLimits {
+  const { heapLimitBytes, limitBytes = machineBytes() } = memoryUsage()
+  return { heapLimitBytes, memoryBytes: limitBytes }
 }
 
 /** Node.js reports a reservation of cgroups version 1 as the limit, but only the hard limit is enforced. */

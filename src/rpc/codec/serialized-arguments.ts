@@ -5,7 +5,10 @@ import { FRAME_BYTES_MAX } from '../wire/limits.js'
 import type { PayloadCodec } from './codec.js'
 import { SizeLimitError, ValueError } from './values.js'
 
+const NO_VALUES: readonly unknown[] = []
+
 export class SerializedArguments {
+  length = 0
   readonly #codec: PayloadCodec
   readonly #isDeferred: boolean
   #values: readonly unknown[]
@@ -25,6 +28,7 @@ export class SerializedArguments {
   replace(values: readonly unknown[]): void {
     this.#values = values
     this.#result = undefined
+    this.length = 0
   }
 
   bytes(): Uint8Array {
@@ -40,6 +44,8 @@ export class SerializedArguments {
       // The codec reuses its buffer. A slice of Node's pool would keep a block of 8 KiB for as long as the call lasts.
       const bytes = Buffer.allocUnsafeSlow(encoded.length)
       bytes.set(encoded)
+      this.#values = NO_VALUES
+      this.length = bytes.length
       return bytes
     } catch (error) {
       return { error }

@@ -3,19 +3,20 @@
  * returns. An error from the user's code becomes REMOTE, unless it is a refusal. An error that shoal created for this
  * call keeps its code. Handlers that outlive their call are tracked by `services.ts`.
  */
-
 import { ErrorPlaces, type UnexpectedError } from '../../base/error-places.js'
 import { withoutStack } from '../../base/error-values.js'
 import { declaredCode, isRpcError, type RemoteFailure, RpcError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { createFault } from '../../base/faults.js'
 import { errorSchemaOf, type Listed, listedFields } from '../../base/listed-fields.js'
+import type { MemoryBudget } from '../../base/memory-budget.js'
 import { describe, messageOf } from '../../base/names.js'
 import { isThenable, whenSettled } from '../../base/promises.js'
+import { SAMPLED_ABOVE_BYTES } from '../../base/schema-sample.js'
 import { TokenBucket } from '../../base/token-bucket.js'
 import { isDeclared } from '../api/call-counters.js'
 import { type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
-import { checkArguments, checkItem, type MethodSchemas, type Problem } from '../api/schemas.js'
+import { checkArguments, checkItem, checkSample, type MethodSchemas, type Problem } from '../api/schemas.js'
 import { canFlow } from '../api/stream-kinds.js'
 import { closeStreams, isAsyncIterable, openStream, withErrorsIgnored } from '../api/user-streams.js'
 import { ItemPump } from '../streams/item-pump.js'
@@ -40,6 +41,7 @@ import {
 export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
   readonly node: string
   readonly now: () => number
+  readonly budget: MemoryBudget
   /** Reports an unexpected error once an hour for each source location and error code. */
   readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
 }
@@ -257,7 +259,12 @@ export class HandlerRunner {
   #runChecked(schemas: MethodSchemas, call: IncomingCall, run: (args: readonly unknown[]) => unknown): unknown {
     const { output } = schemas
     const refuse = (problem: Problem): Error => this.#invalidArguments(call, problem)
-    return whenSettled(checkArguments(schemas, call.args, refuse), (args) => {
+    const check = (): unknown => checkArguments(schemas, call.args, refuse)
+    const checked =
+      call.argumentBytes > SAMPLED_ABOVE_BYTES
+        ? whenSettled(checkSample(schemas, call.args, this.#options.budget.heapLimitBytes, refuse), check)
+        : check()
+    return whenSettled(checked, (args) => {
       const result = run(args as readonly unknown[])
       // The items of a stream are checked one by one.
       if (output === undefined || call.output !== undefined) return result

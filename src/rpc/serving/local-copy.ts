@@ -7,6 +7,8 @@ import { remoteFailureFromPayload, remoteFailureToPayload } from '../codec/remot
 import { argumentsError } from '../codec/serialized-arguments.js'
 import { SizeLimitError, sendError } from '../codec/values.js'
 import { FRAME_BYTES_MAX } from '../wire/limits.js'
+import { decodedSize } from './argument-memory.js'
+import type { IncomingCall } from './incoming-call.js'
 
 export class LocalCopy {
   readonly #node: string
@@ -18,9 +20,11 @@ export class LocalCopy {
   }
 
   /** Throws INVALID_ARGUMENT or TOO_LARGE with `executed: 'no'`. */
-  args({ args, sent }: CallRequest): readonly unknown[] {
+  args({ args, sent }: CallRequest, to: IncomingCall): void {
     try {
-      return this.#codec.decode(sent.bytes()) as readonly unknown[]
+      const bytes = sent.bytes()
+      to.args = this.#codec.decode(bytes) as readonly unknown[]
+      to.argumentBytes = decodedSize(this.#codec, bytes.length)
     } catch (error) {
       closeStreams(args)
       throw argumentsError(error, this.#node)

@@ -18,11 +18,6 @@ const DEFAULTS = {
    */
   unsentBytesMax: 67_108_864,
   /**
-   * Bytes of replies that wait for callers to read them, over all connections of a node. Above it the connection with
-   * the most waiting bytes is closed.
-   */
-  unsentBytesNodeMax: 536_870_912,
-  /**
    * The memory for input of one connection that cannot be processed yet: incomplete messages, incomplete large frames
    * and unread stream items. A connection that exceeds it is closed. Above half of it, a stream that receives a large
    * item fails with OVERLOADED.
@@ -30,12 +25,6 @@ const DEFAULTS = {
   receivedBytesMax: 268_435_456,
   /** The same limit for all connections of a node. Above it a callee closes the connection that holds the most. */
   receivedBytesNodeMax: 536_870_912,
-  /**
-   * Estimated memory of decoded values in use, over all connections of a node. Arguments above 1 KiB count while their
-   * call runs; above the limit, further calls with such arguments are refused with OVERLOADED. Unread stream items
-   * count too; above a quarter of the limit, further items are decoded only when they are read.
-   */
-  decodedBytesNodeMax: 1_073_741_824,
   /**
    * A connection is closed when its peer reads nothing, or acknowledges no fragment, for this long, or for a sixth of it
    * while twice `unsentBytesMax` of replies wait. It is also closed when the caller leaves a message incomplete and a

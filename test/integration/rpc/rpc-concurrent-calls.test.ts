@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import { randomInt, seededRandom } from '../../../src/base/random.js'
 import { Rpc } from '../../../src/rpc/index.js'
+import { newBudget } from '../../support/budgets.js'
 import { directoryOf } from '../../support/rpc/rpc-fakes.js'
 import { TEST_SEED } from '../../support/suite-size.js'
 
@@ -53,11 +54,11 @@ describe.each([
     const identity = (node: string) => {
       return { cluster: 'crowd', node, bootId: `boot-${node}`, bind: { host: '127.0.0.1', port: 0 }, keys }
     }
-    const callee = new Rpc({ ...identity('callee'), directory: directoryOf({}) })
+    const callee = new Rpc({ budget: newBudget(), ...identity('callee'), directory: directoryOf({}) })
     callee.services.provide('s', { methods, admission: () => 'running' })
     const { port } = await callee.listen()
     const candidate = { node: 'callee', bootId: 'boot-callee', address: `127.0.0.1:${port}`, local: false }
-    const caller = new Rpc({ ...identity('caller'), directory: directoryOf({ s: [candidate] }) })
+    const caller = new Rpc({ budget: newBudget(), ...identity('caller'), directory: directoryOf({ s: [candidate] }) })
     const kinds: readonly (() => Promise<readonly [got: unknown, expected: unknown]>)[] = [
       async () => {
         const bytes = new Uint8Array(randomInt(random, 400_000)).fill(5)

@@ -1,8 +1,10 @@
 /** The `executed` field of failed remote and local calls, and its effect on failover. */
+
 import { afterEach, describe, expect, it } from 'vitest'
 import { formatHostPort } from '../../../src/base/address.js'
 import type { CallErrorCode, Executed, RpcError } from '../../../src/base/errors.js'
 import { type Candidate, currentCall, type Provided, Rpc, type RpcOptions } from '../../../src/rpc/index.js'
+import { newBudget } from '../../support/budgets.js'
 import { rpcErrorOf } from '../../support/rpc/rpc-fakes.js'
 import { gate } from '../../support/until.js'
 
@@ -17,6 +19,7 @@ class Cluster {
 
   async node(name: string, options: Partial<RpcOptions> = {}): Promise<Rpc> {
     const rpc = new Rpc({
+      budget: newBudget(),
       cluster: 'test',
       node: name,
       bootId: `boot-${name}`,

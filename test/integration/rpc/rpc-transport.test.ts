@@ -6,6 +6,7 @@ import { MsgpackCodec } from '../../../src/rpc/codec/codec.js'
 import { encodeRequestHead, NO_HEADERS } from '../../../src/rpc/wire/envelope.js'
 import { FrameKind } from '../../../src/rpc/wire/frame.js'
 import { INLINE_METHOD } from '../../../src/rpc/wire/method-table.js'
+import { newBudget } from '../../support/budgets.js'
 import { failureOf, RpcTestbed, request, welcomeFrame } from '../../support/rpc/rpc-transport.js'
 import { bodyOf } from '../../support/rpc/scripted-callee.js'
 import { ScriptedServices } from '../../support/rpc/scripted-services.js'
@@ -281,8 +282,9 @@ describe('a callee whose calls finish together and exceed unsentBytesMax', () =>
 })
 
 describe('a callee whose callers do not read', () => {
-  it('bounds the unsent replies of all callers, disconnects the largest backlog and serves the others', async () => {
-    const { candidate, server } = await testbed.callee({ unsentBytesNodeMax: 12_000_000 })
+  it('stops reading their requests when the replies fill the memory budget, and serves a caller that reads', async () => {
+    const budget = newBudget(64, 18)
+    const { candidate, server } = await testbed.callee({}, 'callee', undefined, budget)
     const hello = await recordHello(testbed.caller().peers, testbed)
     const frame = requestFrame(new Uint8Array(200_000))
     const nonReaders = Array.from({ length: 4 }, () => {
@@ -294,17 +296,22 @@ describe('a callee whose callers do not read', () => {
     const unsent = (): number => server.stats().connections.reduce((sum, { unsentBytes }) => sum + unsentBytes, 0)
     const { peers } = testbed.caller({}, { node: 'honest' })
     let most = 0
-    await until('one was given up', async () => {
+    await until('the budget is full', async () => {
       expect(await peers.attempt(candidate, request('echo', ['still']))).toEqual(['still'])
       most = Math.max(most, unsent())
-      return (server.stats().drops['unsent-replies'] ?? 0) > 0
+      return budget.used >= 1
     })
-    await until('the rest stays within the bound', () => unsent() <= 12_000_000)
-    // A disconnected caller is still listed briefly. Without the limit the total would be three times as large.
+    for (let i = 0; i < 200; i++) {
+      expect(await peers.attempt(candidate, request('echo', [i]))).toEqual([i])
+      most = Math.max(most, unsent())
+    }
+    // Without the budget, the total would be 80 MB.
     expect(most).toBeLessThan(24_000_000)
+    expect(server.stats().drops).toEqual({})
     expect(await peers.attempt(candidate, request('echo', [1]))).toEqual([1])
     expect(server.stats().connections.some(({ caller }) => caller.node === 'honest')).toBe(true)
     for (const socket of nonReaders) socket.destroy()
+    await until('the budget is released', () => budget.used === 0)
   })
 })
 

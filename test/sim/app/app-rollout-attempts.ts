@@ -3,7 +3,9 @@
  * cover all attempts of a call at once. If this hook stops working, the checker excuses nothing.
  */
 import { RemoteAttempt } from '../../../src/rpc/channel/attempt.js'
+import { PlainCodec } from '../../../src/rpc/codec/codec.js'
 
+const codec = new PlainCodec()
 /** By call ID. */
 const listeners = new Map<unknown, (node: string) => void>()
 const begun = new WeakSet<RemoteAttempt>()
@@ -23,7 +25,7 @@ export function stopWatchingAttempts(): void {
 
 /** An attempt receives its resolvers just before it is sent, and again if its node becomes unresponsive. */
 function notifyAndSetResolvers(this: RemoteAttempt, ...resolvers: Parameters<typeof setResolvers>): void {
-  if (!begun.has(this)) listeners.get(this.request.args[0])?.(this.target.node)
+  if (!begun.has(this)) listeners.get((codec.decode(this.request.sent.bytes()) as unknown[])[0])?.(this.target.node)
   begun.add(this)
   setResolvers.apply(this, resolvers)
 }

@@ -2,9 +2,11 @@
  * Brings one call to a given stage, so that a test can inject a failure there. The caller is real. The callee is
  * scripted, except at the stage `executing`. `close` releases everything.
  */
+
 import { formatHostPort } from '../../../src/base/address.js'
 import { type Admission, currentCall, Rpc, type RpcOptions } from '../../../src/rpc/index.js'
 import { FrameKind, MORE_FLAG } from '../../../src/rpc/wire/frame.js'
+import { newBudget } from '../budgets.js'
 import { RelayProcess } from '../network/relay-process.js'
 import { until } from '../until.js'
 import { directoryOf } from './rpc-fakes.js'
@@ -231,6 +233,7 @@ export function callerOf(port: number, limits: RpcOptions['limits'] = LIMITS): R
 
 function rpcOf(node: string, change: Partial<RpcOptions>): Rpc {
   return new Rpc({
+    budget: newBudget(),
     cluster: 'test',
     node,
     bootId: `boot-${node}`,

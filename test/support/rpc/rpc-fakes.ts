@@ -13,6 +13,7 @@ import { Calls, type CallsOptions } from '../../../src/rpc/calls/calls.js'
 import { UnreachableNodes } from '../../../src/rpc/channel/unreachable-nodes.js'
 import { runInCall } from '../../../src/rpc/serving/current-call.js'
 import { type CallSource, IncomingCall } from '../../../src/rpc/serving/incoming-call.js'
+import { newBudget } from '../budgets.js'
 import { rejection } from '../nodes/test-nodes.js'
 import { serialize, withSent } from './sent-arguments.js'
 
@@ -129,6 +130,7 @@ export function newCaller({
 }: Pick<CallsOptions, 'directory' | 'attempt'> & Partial<CallsOptions> & { readonly now: () => number }): Calls {
   const clock = { ...systemClock, monotonicMs: now }
   return new Calls({
+    memory: newBudget(),
     node: 'n1',
     unreachable: new UnreachableNodes(() => {}),
     random: Math.random,

@@ -13,6 +13,7 @@ import { FrameKind, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
 import { encodeHello, encodeWelcome } from '../../../src/rpc/wire/hello.js'
 import { FRAME_BYTES_MAX, resolveRpcLimits } from '../../../src/rpc/wire/limits.js'
 import { Memory } from '../../../src/rpc/wire/memory.js'
+import { newBudget } from '../budgets.js'
 import { TEST_SEED } from '../suite-size.js'
 import { ScriptedServices } from './scripted-services.js'
 import { rawFrame, SessionPair } from './session-pair.js'
@@ -23,7 +24,7 @@ const codec = new PlainCodec()
 const bundledPayload = new PlainCodec({}, 2)
   .encodeAs('records', ['x'.repeat(96), ...new Array(3).fill({ name: 'Zoë' })], 'args')
   .slice()
-const memory = new Memory(resolveRpcLimits({}))
+const memory = new Memory(resolveRpcLimits({}), newBudget())
 
 export function fuzzConnections(count: number): void {
   describe('corrupted input', () => {

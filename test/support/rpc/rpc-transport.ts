@@ -3,6 +3,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import type { CallErrorCode, Executed } from '../../../src/base/error-codes.js'
 import type { RpcError } from '../../../src/base/errors.js'
+import type { MemoryBudget } from '../../../src/base/memory-budget.js'
 import type { CallRequest } from '../../../src/rpc/api/call-request.js'
 import type { Candidate, PeerEvidence } from '../../../src/rpc/api/directory.js'
 import { Peers } from '../../../src/rpc/channel/peers.js'
@@ -75,12 +76,17 @@ const PATIENT: Partial<RpcLimits> = { connectMs: 120_000, helloMs: 120_000 }
 export class RpcTestbed {
   readonly #closers: (() => Promise<unknown>)[] = []
 
-  async callee(limits?: Partial<RpcLimits>, node = 'callee', security?: ChannelSecurity): Promise<Callee> {
+  async callee(
+    limits?: Partial<RpcLimits>,
+    node = 'callee',
+    security?: ChannelSecurity,
+    budget?: MemoryBudget,
+  ): Promise<Callee> {
     const dispatcher = new ScriptedDispatcher()
     const faults: Error[] = []
     const identity = { cluster: 'test', node, bootId: `${node}-1` }
     const onFault = (fault: Error): unknown => faults.push(fault)
-    const server = newServer(transportOf(identity, { ...PATIENT, ...limits }), {
+    const server = newServer(transportOf(identity, { ...PATIENT, ...limits }, undefined, budget), {
       services: dispatcher,
       security,
       onFault,

@@ -10,6 +10,7 @@ import type { IncomingCall } from '../../../src/rpc/serving/incoming-call.js'
 import { LocalCalls, type LocalPassing } from '../../../src/rpc/serving/local-calls.js'
 import type { Provided } from '../../../src/rpc/serving/provided.js'
 import { Services, type ServicesOptions } from '../../../src/rpc/serving/services.js'
+import { newBudget } from '../budgets.js'
 import { callRequest, candidate, HandClock, newLoad, servedCall } from './rpc-fakes.js'
 
 export interface ServingOptions
@@ -48,7 +49,7 @@ export class Serving {
     const onFault = (error: ShoalError): void => void this.faults.push(error)
     const deadlines = new Deadlines(now, clock)
     const own = { node: 'n1', now, clock: clock ?? systemClock, deadlines }
-    this.services = new Services({ ...own, exposeStacks, use: nodeUse, authorize, onFault })
+    this.services = new Services({ budget: newBudget(), ...own, exposeStacks, use: nodeUse, authorize, onFault })
     this.services.provide('users', { methods, admission: () => 'running', ...provided })
     const address = (): string => '127.0.0.1:9'
     this.#local = new LocalCalls({

@@ -19,6 +19,7 @@ import { encodeHello, encodeWelcome, NOTHING_PROVEN } from '../../../src/rpc/wir
 import { FRAME_BYTES_MAX, type RpcLimits, resolveRpcLimits } from '../../../src/rpc/wire/limits.js'
 import { Memory } from '../../../src/rpc/wire/memory.js'
 import { Slabs } from '../../../src/rpc/wire/slabs.js'
+import { newBudget } from '../budgets.js'
 import { type ArrivedCall, ScriptedServices } from './scripted-services.js'
 import { withSent } from './sent-arguments.js'
 
@@ -110,6 +111,8 @@ export interface PairOptions {
   readonly callee?: Partial<ServerOptions>
   readonly callerLimits?: Partial<RpcLimits>
   readonly calleeLimits?: Partial<RpcLimits>
+  /** The heap limit of each side. */
+  readonly heapMib?: number
 }
 
 export class SessionPair {
@@ -126,13 +129,22 @@ export class SessionPair {
   readonly caller: ClientSide
   readonly callee: ServerSide
 
-  constructor({ owner, caller, callee, callerLimits, calleeLimits }: PairOptions = {}) {
+  constructor({ owner, caller, callee, callerLimits, calleeLimits, heapMib }: PairOptions = {}) {
     const parts = ({ flusher }: ManualLink, [node, bootId]: [string, string], wanted: Partial<RpcLimits> = {}) => {
       const limits = resolveRpcLimits({ outgoingCallsMax: 1_000, incomingCallsMax: 1_000, ...wanted })
       const now = (): number => this.now
       const { codec, counters } = this
       const identity = { cluster: 'c', node, bootId }
-      return { identity, codec, counters, limits, flusher, memory: new Memory(limits), now, steadyNow: now }
+      return {
+        identity,
+        codec,
+        counters,
+        limits,
+        flusher,
+        memory: new Memory(limits, newBudget(heapMib)),
+        now,
+        steadyNow: now,
+      }
     }
     const callerParts = { ...parts(this.callerLink, ['n1', 'b1'], callerLimits), ...caller }
     const calleeParts = { ...parts(this.calleeLink, ['n2', 'b2'], calleeLimits), ...callee }

@@ -1,21 +1,25 @@
 /** Creates the shared dependencies of an RPC client or server, with the limits that a test specifies. */
+
 import { type Clock, systemClock } from '../../../src/base/clock.js'
 import { Deadlines } from '../../../src/base/deadlines.js'
+import type { MemoryBudget } from '../../../src/base/memory-budget.js'
 import type { Transport } from '../../../src/rpc/channel/channel.js'
 import { Flusher } from '../../../src/rpc/channel/flusher.js'
 import { RpcServer, type RpcServerOptions } from '../../../src/rpc/channel/server.js'
 import { PlainCodec } from '../../../src/rpc/codec/codec.js'
 import { type RpcLimits, resolveRpcLimits } from '../../../src/rpc/wire/limits.js'
 import { Memory } from '../../../src/rpc/wire/memory.js'
+import { newBudget } from '../budgets.js'
 
 export function transportOf(
   identity: Transport['identity'],
   wanted?: Partial<RpcLimits>,
   clock: Clock = systemClock,
+  budget: MemoryBudget = newBudget(),
 ): Transport {
   const limits = resolveRpcLimits(wanted)
   const codec = new PlainCodec({ payloadBytesMax: limits.frameBytesMax })
-  return { identity, limits, codec, memory: new Memory(limits), flusher: new Flusher(clock), clock }
+  return { identity, limits, codec, memory: new Memory(limits, budget), flusher: new Flusher(clock), clock }
 }
 
 export function newServer(

@@ -1,8 +1,10 @@
 /** The backlog of one consumer group does not stop the events of other groups. */
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { HeldBudget } from '../../../src/events/groups/held-budget.js'
 import type { ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { newBudget } from '../../support/budgets.js'
 import { rejection } from '../../support/nodes/test-nodes.js'
 
 const DOCUMENT = new Uint8Array(1_000_000)
@@ -46,7 +48,7 @@ describe('a stuck group', () => {
 
   it('keeps 100,000 small events, and leaves room for another group', () => {
     const budget = new HeldBudget(
-      { heapLimitBytes: () => 2 ** 31, isLow: () => false },
+      { budget: newBudget(2_048), isLow: () => false },
       () => 0,
       () => {},
     )

@@ -1,4 +1,5 @@
 /** The limits of a publisher's pending, queued and held events for a given heap limit. */
+
 import { expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../../src/base/clock.js'
 import { Deadlines } from '../../../src/base/deadlines.js'
@@ -6,6 +7,7 @@ import { Backlogs } from '../../../src/events/backlogs/backlogs.js'
 import { UnresponsiveNodes } from '../../../src/events/backlogs/unresponsive-nodes.js'
 import type { StoredEvent } from '../../../src/events/delivery.js'
 import { HeldBudget } from '../../../src/events/groups/held-budget.js'
+import { newBudget } from '../../support/budgets.js'
 
 const MIB = 1024 * 1024
 const never = new Promise<never>(() => {})
@@ -16,7 +18,7 @@ function stalledQueues(heapMib: number) {
   const backlogs = new Backlogs(
     systemClock,
     new Deadlines(systemClock.monotonicMs, systemClock),
-    { heapLimitBytes: () => heapMib * MIB, isLow: () => false },
+    { budget: newBudget(heapMib), isLow: () => false },
     ({ to }, isEvicted) => {
       if (isEvicted) evicted.push(to.node)
       return never
@@ -50,7 +52,7 @@ it.each([
   { heapMib: 96, size: MIB / 2, count: 16 },
 ])('with a heap limit of $heapMib MiB, a group holds $count events of $size bytes', ({ heapMib, size, count }) => {
   const budget = new HeldBudget(
-    { heapLimitBytes: () => heapMib * MIB, isLow: () => false },
+    { budget: newBudget(heapMib), isLow: () => false },
     () => 0,
     () => {},
   )
@@ -79,7 +81,7 @@ it('evicts from the longest queue when all queues together are at their limit', 
 })
 
 it('limits pending calls to a quarter of the heap limit, except for nodes with few pending calls', () => {
-  const nodes = new UnresponsiveNodes(systemClock, { heapLimitBytes: () => 128 * MIB, isLow: () => false })
+  const nodes = new UnresponsiveNodes(systemClock, { budget: newBudget(128), isLow: () => false })
   onTestFinished(() => nodes.close())
   void nodes.wait('stalled', never, 31 * MIB)
   void nodes.wait('healthy', never, 10_000)

@@ -1,14 +1,16 @@
 /** The store behind Socket.IO's connection state recovery. */
+
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { EVENTS_MAX, ROOM_CHANGES_MAX, SESSIONS_MAX, Sessions } from '../../../src/socket-io/sessions.js'
+import { newBudget } from '../../support/budgets.js'
 
 const TO_ALL = { rooms: new Set<string>() }
 const sessionOf = (id: string) => ({ pid: id, sid: id, rooms: [id], data: {} })
 
 /** Returns a store with the session 'a', and the offset of the last event that its client received. */
 function storeWithSession(savedAt = 0): [Sessions, string] {
-  const sessions = new Sessions(1_000, 'here')
+  const sessions = new Sessions(1_000, 'here', newBudget())
   sessions.begin('a', 'a')
   const offset = sessions.record(['first'], TO_ALL, 0).at(-1) as string
   sessions.save(sessionOf('a'), savedAt)
@@ -44,7 +46,7 @@ it.each(['there.0', 'here.1', 'here.-7', 'here.0.5', 'here.x', 'here.', ''])(
 )
 
 it('does not replay events from before the session to a client with the offset of an earlier session', () => {
-  const sessions = new Sessions(1_000, 'here')
+  const sessions = new Sessions(1_000, 'here', newBudget())
   const offset = sessions.record(['received'], TO_ALL, 0).at(-1) as string
   sessions.record(['between the sessions'], TO_ALL, 0)
   sessions.begin('a', 'a')
@@ -100,7 +102,7 @@ it('replays exactly the missed events, and refuses only if one of them has expir
     fc.record({ waitMs: fc.constantFrom(1, 40_000) }),
   )
   const property = fc.property(fc.array(step, { size: 'medium', maxLength: 30 }), fc.nat(30), (steps, breakAt) => {
-    const sessions = new Sessions(1_000, 'here')
+    const sessions = new Sessions(1_000, 'here', newBudget())
     for (const id of ['a', 'b']) sessions.begin(id, id)
     let offset = sessions.record(['first'], TO_ALL, 0).at(-1) as string
     let now = 0

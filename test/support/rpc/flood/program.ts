@@ -8,6 +8,7 @@ import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import { serveRequests } from '../../../../harness/serve-requests.js'
 import { seededRandom } from '../../../../src/base/random.js'
 import { currentCall, Rpc } from '../../../../src/rpc/index.js'
+import { newBudget } from '../../budgets.js'
 import { type Attack, FloodAttacks } from './attacks.js'
 
 export const FLOOD = { cluster: 'flood', node: 'victim', service: 'test' } as const
@@ -82,7 +83,12 @@ function leave(): void {
 }
 
 async function listen(): Promise<number> {
-  rpc = new Rpc({ ...identity('victim'), directory: { candidates: () => [] }, limits: { helloMs: 1_000 } })
+  rpc = new Rpc({
+    budget: newBudget(),
+    ...identity('victim'),
+    directory: { candidates: () => [] },
+    limits: { helloMs: 1_000 },
+  })
   const big = 'x'.repeat(50_000)
   const endless = async function* (): AsyncGenerator<string> {
     for (;;) yield big
@@ -123,7 +129,7 @@ async function memory(): Promise<VictimState> {
 /** Starts `concurrency` closed loops of calls, which run until `stop`. */
 function call(port: number, concurrency: number): void {
   const victim = { node: FLOOD.node, bootId: 'boot-victim', address: `127.0.0.1:${port}`, local: false }
-  const caller = new Rpc({ ...identity('honest'), directory: { candidates: () => [victim] } })
+  const caller = new Rpc({ budget: newBudget(), ...identity('honest'), directory: { candidates: () => [victim] } })
   rpc = caller
   isCalling = true
   const lane = async (_: unknown, number: number): Promise<void> => {

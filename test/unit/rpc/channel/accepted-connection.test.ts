@@ -35,8 +35,8 @@ describe('an incoming connection with deferred input', () => {
       return pair.callerLink.take()
     })
     const { callee: connection, calleeLink: link, counters } = pair
-    const { received: budget, unsent } = pair.calleeMemory
-    return { loop, connection, calls, counters, budget, arrived, deadlines, ended, link, unsent, onClosed }
+    const { received: budget, budget: memory } = pair.calleeMemory
+    return { loop, connection, calls, counters, budget, arrived, deadlines, ended, link, memory, onClosed }
   }
 
   it('pauses reading, and processes a chunk that still arrives after the deferred input', async () => {
@@ -110,15 +110,15 @@ describe('an incoming connection with deferred input', () => {
   })
 
   it('releases the budget for sent replies on a link that emits no drain event, such as TLS', () => {
-    const { connection, calls, link, unsent } = accepted(1e6, 'done')
+    const { connection, calls, link, memory } = accepted(1e6, 'done')
     link.unsent = 100
     connection.handleBytes(calls[0]!, calls[0]!.length)
     connection.flush()
     connection.sweep(0)
-    expect([unsent.taken, connection.isSending()]).toEqual([100, true])
+    expect([memory.heldBy(connection), connection.isSending()]).toEqual([100, true])
     link.unsent = 0
     connection.sweep(0)
-    expect([unsent.taken, connection.isSending()]).toEqual([0, false])
+    expect([memory.heldBy(connection), connection.isSending()]).toEqual([0, false])
   })
 
   it('buffers no replies for a caller that has closed', async () => {

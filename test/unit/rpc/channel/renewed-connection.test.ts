@@ -1,4 +1,5 @@
 /** Tests connections that are silently dropped or slow to open, in virtual time with in-memory sockets. */
+
 import { afterEach, describe, expect, it } from 'vitest'
 import type { RpcError } from '../../../../src/base/errors.js'
 import { seededRandom } from '../../../../src/base/random.js'
@@ -10,6 +11,7 @@ import { MemoryNetwork } from '../../../../src/testing/memory-network.js'
 import type { MemorySocket } from '../../../../src/testing/memory-socket.js'
 import { SimulatedLinks } from '../../../../src/testing/simulated-links.js'
 import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+import { newBudget } from '../../../support/budgets.js'
 import { directoryOf } from '../../../support/rpc/rpc-fakes.js'
 
 const CALLER = '10.0.0.1'
@@ -111,7 +113,16 @@ class Scenario {
       },
     }
     const runtime = { clock: this.pace.clock, random: seededRandom(SEED), sockets }
-    const rpc = new Rpc({ cluster: 'test', node, bootId: `boot-${node}`, bind, directory, runtime, limits })
+    const rpc = new Rpc({
+      budget: newBudget(),
+      cluster: 'test',
+      node,
+      bootId: `boot-${node}`,
+      bind,
+      directory,
+      runtime,
+      limits,
+    })
     this.#rpcs.push(rpc)
     return rpc
   }

@@ -98,7 +98,7 @@ it('fragmented one-way calls that were cancelled are not retained', async () => 
 it('unread stream items beyond the limit on decoded memory are retained only in encoded form', () => {
   const empties = new Array(10_000).fill({})
   const decodedItemBytes = 760_000
-  const pair = new SessionPair({ callerLimits: { decodedBytesNodeMax: 4 * 5.5 * decodedItemBytes } })
+  const pair = new SessionPair({ heapMib: 32 })
   pair.handshake()
   const { output } = pair.startStream().taken.call
   output?.send(1)
@@ -111,5 +111,5 @@ it('unread stream items beyond the limit on decoded memory are retained only in 
   }
   expect(heldBytes() - before).toBeLessThan(7 * decodedItemBytes)
   expect(sent).toBeGreaterThan(10)
-  expect(pair.callerMemory.decoded.taken).toBeGreaterThan(4 * decodedItemBytes)
+  expect(pair.callerMemory.budget.heldBy('unread stream items')).toBeGreaterThan(4 * decodedItemBytes)
 })

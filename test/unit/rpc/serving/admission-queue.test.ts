@@ -1,15 +1,23 @@
 /** The queue for the event loop, on a connection whose own turn never comes. */
+
 import { expect, it, vi } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.js'
 import { Deadlines } from '../../../../src/base/deadlines.js'
 import { UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.js'
 import { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
 import { Services } from '../../../../src/rpc/serving/services.js'
+import { newBudget } from '../../../support/budgets.js'
 
 it('starts two queued calls for each new call, in order, once the event loop has caught up', () => {
   const now = (): number => 0
   const clock = { ...systemClock, setTimeout: () => ({ ref() {}, unref() {} }), clearTimer() {} }
-  const services = new Services({ node: 'callee', now, clock, deadlines: new Deadlines(now, clock) })
+  const services = new Services({
+    budget: newBudget(),
+    node: 'callee',
+    now,
+    clock,
+    deadlines: new Deadlines(now, clock),
+  })
   const ran: unknown[] = []
   services.provide('users', { methods: { get: (id: unknown) => ran.push(id) }, admission: () => 'running' })
   const isBehind = vi.fn(() => true)

@@ -1,4 +1,5 @@
 /** Load shedding for CPU-bound handlers: real connections, scheduler and services on a modelled event loop. */
+
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { type Clock, systemClock } from '../../../../src/base/clock.js'
@@ -9,6 +10,7 @@ import { CheapCalls } from '../../../../src/rpc/serving/cheap-calls.js'
 import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
 import type { CallableService } from '../../../../src/rpc/serving/provided.js'
 import { Services } from '../../../../src/rpc/serving/services.js'
+import { newBudget } from '../../../support/budgets.js'
 import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
 import { outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.js'
 import { cases } from '../../../support/suite-size.js'
@@ -65,7 +67,7 @@ class Callee {
     const awaited = (): Promise<void> =>
       awaitsMs === 0 ? Promise.resolve() : new Promise((resolve) => clock.setTimeout(resolve, awaitsMs))
     const get = isAsync ? (id: unknown) => awaited().then(() => compute(id)) : compute
-    this.services = new Services({ node: 'n2', now, clock, deadlines, loadShedding })
+    this.services = new Services({ budget: newBudget(), node: 'n2', now, clock, deadlines, loadShedding })
     const peek = (id: unknown): void => {
       this.ran.push(id)
       loop.now += 0.05

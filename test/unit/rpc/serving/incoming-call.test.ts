@@ -42,28 +42,14 @@ describe('large arguments', () => {
   it.each([
     ['plain', new PlainCodec()],
     ['msgpack', new MsgpackCodec()],
-  ])(
-    'count against the memory budget at their decoded size until their calls settle, with the codec %s',
-    (_name, codec) => {
-      const pair = new SessionPair({ callee: { codec }, calleeLimits: { decodedBytesNodeMax: 2_000_000 } })
-      const { decoded } = pair.calleeMemory
-      pair.handshake()
-      const ask = (args: readonly unknown[]) => {
-        const started = pair.start({ args })
-        pair.deliver()
-        pair.answer()
-        return outcomeOf(started)
-      }
-      // Each value takes one byte on the wire.
-      const empties = [new Array(10_000).fill({})]
-      expect([1, 2, 3].map(() => ask(empties))).toEqual(['pending', 'pending', 'OVERLOADED no'])
-      expect(ask(['short'])).toBe('pending')
-      pair.arrived[0]?.settle({ ok: true, value: 1 })
-      expect(ask(empties)).toBe('pending')
-      pair.callee.handleClose(undefined)
-      expect(decoded.taken).toBeGreaterThan(1_000_000)
-      for (const { settle } of pair.arrived) settle({ ok: true, value: 1 })
-      expect(decoded.taken).toBe(0)
-    },
-  )
+  ])('have their decoded size noted on the call, with the codec %s', (_name, codec) => {
+    const pair = new SessionPair({ callee: { codec } })
+    pair.handshake()
+    // Each value takes one byte on the wire.
+    for (const args of [[new Array(10_000).fill({})], ['short']]) pair.start({ args })
+    pair.deliver()
+    const [large, small] = pair.arrived.map(({ call }) => call.argumentBytes)
+    expect(large).toBeGreaterThan(700_000)
+    expect(small).toBe(0)
+  })
 })

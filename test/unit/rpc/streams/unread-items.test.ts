@@ -111,8 +111,8 @@ describe('items that take much more memory when decoded', () => {
   const count = 40
 
   it('are buffered decoded up to a limit, and in encoded form beyond it', async () => {
-    const pair = new SessionPair({ callerLimits: { decodedBytesNodeMax: 4 * 5.5 * itemBytes } })
-    const { decoded } = pair.callerMemory
+    const pair = new SessionPair({ heapMib: 32 })
+    const decodedBytes = () => pair.callerMemory.budget.heldBy('unread stream items')
     pair.handshake()
     const { started, taken } = pair.startStream()
     taken.call.output?.send(1)
@@ -122,15 +122,15 @@ describe('items that take much more memory when decoded', () => {
       taken.call.output?.send([i, empties])
       await exchange(pair)
     }
-    expect(decoded.taken).toBeLessThan(5.5 * itemBytes)
-    expect(decoded.taken).toBeGreaterThan(4 * itemBytes)
+    expect(decodedBytes()).toBeLessThan(5.5 * itemBytes)
+    expect(decodedBytes()).toBeGreaterThan(4 * itemBytes)
     const reader = readerOf(started)
     expect((await reader.next()).value).toBe(1)
     const read: unknown[] = []
     while (pair.callerMemory.received.taken > 0) read.push((await reader.next()).value)
     expect(read.length).toBeGreaterThan(10)
     expect(JSON.stringify(read)).toBe(JSON.stringify(read.map((_, i) => [i, empties])))
-    expect(decoded.taken).toBe(0)
+    expect(decodedBytes()).toBe(0)
   })
 })
 

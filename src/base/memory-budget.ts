@@ -1,0 +1,178 @@
+/**
+ * The one ledger for the memory that shoal holds on behalf of a process. It counts what its users declare and never
+ * measures the heap, so its decisions do not depend on garbage collection, on timing or on the application's own data.
+ *
+ * Each user has an account. Any account may fill the limit. Beyond the limit is a reserve, in which an account may hold
+ * no more than remains free, so a flood stops at the limit and other accounts still find room. Caches yield first.
+ */
+import { addCount } from './counters.js'
+import { type Size, sizeOf } from './value-size.js'
+
+/** The property of a node that holds its budget. It is a registered symbol, because a process can have two copies of shoal. */
+export const BUDGET: unique symbol = Symbol.for('shoal.memory-budget.1')
+
+const MIB = 2 ** 20
+/** Smaller values are not charged, because the objects around them are larger and are limited by their number. */
+export const CHARGED_ABOVE_BYTES = 1_024
+/** While the ledger holds less than this fraction of its limit, an encoded size is good enough. */
+const ROUGH_SHARE = 1 / 16
+/** Optional memory is charged only while the ledger holds less than this fraction of the heap limit. */
+const SPARE_SHARE = 1 / 8
+/** Caches yield when the ledger holds `upTo` of the heap limit, but together they may always keep `kept`. */
+const CACHE_SHARES = { upTo: 1 / 2, kept: 1 / 16 }
+
+/**
+ * Backlogs for an absent or stalled receiver stop far below the limit, at these fractions of the heap limit. They can
+ * stay full for minutes, and the application needs its heap meanwhile. They count toward the limit like everything else.
+ */
+const CEILINGS: Readonly<Record<Ceiling, number>> = {
+  pendingEvents: 1 / 4,
+  /** What one node may have even beyond `pendingEvents`. */
+  pendingEventsOfNode: 1 / 1_024,
+  /** The data of queued events is outside the heap. */
+  queuedEvents: 1 / 8,
+  queuedEventsWithWaits: 5 / 8,
+  queuedEventsInHeap: 3 / 16,
+  queuedEventsInFlight: 1 / 32,
+  socketIoServer: 1 / 16,
+  stalledSocketIoServers: 1 / 8,
+}
+
+type Ceiling =
+  | `pendingEvents${'' | 'OfNode'}`
+  | `queuedEvents${'' | 'WithWaits' | 'InHeap' | 'InFlight'}`
+  | 'socketIoServer'
+  | 'stalledSocketIoServers'
+
+export interface MemoryLimits {
+  readonly heapLimitBytes: number
+  /** The memory of the container or machine. */
+  readonly memoryBytes: number
+}
+
+/** Something that can discard its oldest entry at any time. */
+export interface Cache {
+  /** Must release the entry with `chargeCache`. */
+  evictOldest(): void
+}
+
+/** One user of the budget. A name is a plural noun phrase for error messages, such as 'the waiting calls to a.b'. */
+type Account = string | object
+
+class Pool {
+  total = 0
+  readonly held: Map<Account, number> = new Map()
+  readonly limit: number
+  readonly #reserve: number
+
+  constructor(limit: number, reserve: number) {
+    this.limit = limit
+    this.#reserve = reserve
+  }
+
+  /** The size of the next item plays no part, so an account that holds very little can always take one item. */
+  admits(account: Account): boolean {
+    if (this.total < this.limit) return true
+    return (this.held.get(account) ?? 0) <= Math.max(this.#reserve / 64, this.limit + this.#reserve - this.total)
+  }
+
+  add(account: Account, bytes: number): void {
+    if (bytes === 0) return
+    this.total += bytes
+    addCount(this.held, account, bytes)
+  }
+}
+
+/** The heap that is left to the application and to garbage. V8 can give up on a heap that is 80% full. */
+function applicationShare(heapBytes: number): number {
+  return Math.max(Math.min(heapBytes / 2, heapBytes / 3 + 16 * MIB, 256 * MIB), heapBytes / 8)
+}
+
+export class MemoryBudget {
+  readonly heapLimitBytes: number
+  readonly #heap: Pool
+  /** Binary and encoded data do not count toward the heap limit. */
+  readonly #outside: Pool
+  readonly #caches = new Map<Cache, number>()
+  #cachedBytes = 0
+
+  constructor({ heapLimitBytes, memoryBytes }: MemoryLimits) {
+    const applicationBytes = applicationShare(heapLimitBytes)
+    const outsideBytes = Math.max(memoryBytes / 2, Math.min((2 * memoryBytes) / 3, 1_024 * MIB))
+    this.heapLimitBytes = heapLimitBytes
+    this.#heap = new Pool(heapLimitBytes - applicationBytes, applicationBytes / 4)
+    this.#outside = new Pool(outsideBytes, outsideBytes / 8)
+  }
+
+  /** The fraction of the budget that is in use, in the heap or outside it, whichever is higher. The reserve is above 1. */
+  get used(): number {
+    return Math.max(this.#heap.total / this.#heap.limit, this.#outside.total / this.#outside.limit)
+  }
+
+  /** Whether the account may take on more work. */
+  admits(account: Account): boolean {
+    return this.#heap.admits(account) && this.#outside.admits(account)
+  }
+
+  ceiling(name: Ceiling): number {
+    return CEILINGS[name] * this.heapLimitBytes
+  }
+
+  heldBy(account: Account): number {
+    return (this.#heap.held.get(account) ?? 0) + (this.#outside.held.get(account) ?? 0)
+  }
+
+  /** Records memory that is already in use, so it never fails. Negative numbers release it. */
+  charge(account: Account, heapBytes: number, outsideBytes = 0): void {
+    this.#heap.add(account, heapBytes)
+    this.#outside.add(account, outsideBytes)
+    if (heapBytes > 0) this.#trimCaches()
+  }
+
+  /** Charges memory that only saves time, if little of the heap is in use. */
+  tryChargeSpare(account: Account, heapBytes: number): boolean {
+    if (this.#heap.total + heapBytes > SPARE_SHARE * this.heapLimitBytes) return false
+    this.charge(account, heapBytes)
+    return true
+  }
+
+  /** Charges a value, and returns the function that releases it. */
+  hold(account: Account, value: unknown, encodedBytes?: number): () => void {
+    const isRough = encodedBytes !== undefined && this.#heap.total + encodedBytes < ROUGH_SHARE * this.#heap.limit
+    const { heap, outside }: Size = isRough ? { heap: encodedBytes, outside: 0 } : sizeOf(value)
+    this.charge(account, heap, outside)
+    return () => this.charge(account, -heap, -outside)
+  }
+
+  /** Records a change in the size of a cache. Any cache, including this one, may be told to evict. */
+  chargeCache(cache: Cache, bytes: number): void {
+    this.#cachedBytes += bytes
+    addCount(this.#caches, cache, bytes)
+    if (bytes > 0) this.#trimCaches()
+  }
+
+  /** The cause and the remedy, for an error. `what` names the things that the account holds. */
+  describe(account: Account, what: string = String(account)): string {
+    const [held, heap] = [this.heldBy(account), this.heapLimitBytes].map((bytes) => Math.ceil(bytes / MIB))
+    const raise = this.#heap.admits(account)
+      ? 'give the process more memory'
+      : `raise the heap limit of ${heap} MiB with --max-old-space-size`
+    return `${what} hold ${held} MiB, and the memory budget of the process is used up: have less in progress at a time, or ${raise}`
+  }
+
+  /** The largest cache yields, so a busy cache cannot empty a small one. */
+  #trimCaches(): void {
+    const { upTo, kept } = CACHE_SHARES
+    const bytesMax = Math.max(kept * this.heapLimitBytes, upTo * this.heapLimitBytes - this.#heap.total)
+    while (this.#cachedBytes > bytesMax) {
+      let largest: [Cache, number] | undefined
+      for (const entry of this.#caches) if (entry[1] > (largest?.[1] ?? 0)) largest = entry
+      largest?.[0].evictOldest()
+    }
+  }
+}
+
+/** Returns the budget of a node, which add-ons share with it. */
+export function budgetOf(node: object): MemoryBudget {
+  return (node as { readonly [BUDGET]: MemoryBudget })[BUDGET]
+}
