@@ -5,7 +5,8 @@
 import { isMap, isSet } from 'node:util/types'
 import { tryOrUndefined } from './errors.js'
 import { builtinModule } from './platform.js'
-import { runSchema, type Schema } from './run-schema.js'
+import type { Schema } from './run-schema.js'
+import { runSchemaBounded } from './schema-sample.js'
 
 type DataSchema = Schema<{ readonly value?: unknown; readonly issues?: unknown }>
 
@@ -82,8 +83,8 @@ async function search(schema: DataSchema, data: unknown, runsMax: number): Promi
 
 async function parse(schema: DataSchema, make: () => unknown): Promise<Parsed> {
   try {
-    const { issues, value } = await runSchema(schema, make())
-    return issues ? { kind: 'invalid', issues } : { kind: 'parsed', value }
+    const result = await runSchemaBounded(schema, make())
+    return result.issues ? { kind: 'invalid', issues: result.issues } : { kind: 'parsed', value: result.value }
   } catch (error) {
     return { kind: 'threw', error }
   }

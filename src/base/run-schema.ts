@@ -14,6 +14,19 @@ export interface Schema<Result> {
   readonly '~standard': { readonly vendor: string; readonly validate: (value: unknown) => Result | Promise<Result> }
 }
 
+/** The members that zod and valibot have beside `~standard`. */
+interface Library {
+  safeParse?(value: unknown, options: object): Parsed
+  safeParseAsync?(value: unknown, options: object): Promise<Parsed>
+  '~run'?(dataset: { value: unknown }, options: object): unknown
+  readonly _zod?: { readonly run: object }
+}
+
+interface Parsed {
+  readonly data?: unknown
+  readonly error?: { readonly issues: readonly { code: string; received?: string; input?: unknown }[] }
+}
+
 /** A piece of a zod schema. zod 3 keeps a schema's definition in `_def`, and zod 4 in `_zod.def`. */
 interface Part {
   readonly _def?: Record<string, unknown>
@@ -28,28 +41,61 @@ interface Part {
  * function that builds a recursive schema creates new ones without end, so the others are wrapped when zod asks for them.
  */
 const EAGER_GETTERS_MAX = 32
+const ABORT_EARLY = { abortEarly: true }
 const NEEDS_ASYNC_PASS = new Error('this check is asynchronous')
 
 const wrapped = new WeakSet<object>()
 let isSyncPass = false
 let isAnyCallbackAsync = false
+/** Set while callbacks are skipped. It collects the input of each transform, and `null` for each check. */
+let skipped: unknown[] | undefined
 
 /** Validates a value. Throws or rejects if a check does. A synchronous schema returns its result at once. */
-export function runSchema<Result>(schema: Schema<Result>, value: unknown): Result | Promise<Result> {
+export function runSchema<Result>(
+  schema: Schema<Result>,
+  value: unknown,
+  abortEarly = false,
+): Result | Promise<Result> {
   const standard = schema['~standard']
-  if (standard.vendor !== 'zod') return standard.validate(value)
+  const validate = () => (abortEarly && (runAborting(schema, value) as Result)) || standard.validate(value)
+  if (standard.vendor !== 'zod') return validate()
   if (!wrapped.has(schema)) wrapCallbacks(schema, EAGER_GETTERS_MAX)
   // The marker escapes if zod had begun its asynchronous pass without a wrapper noticing.
   const retry = (error: unknown) => (error === NEEDS_ASYNC_PASS ? standard.validate(value) : Promise.reject(error))
   isSyncPass = !('async' in standard) // With this flag, zod 3 skips its synchronous pass.
   try {
-    const result = standard.validate(value)
+    const result = validate()
     return result instanceof Promise ? result.catch(retry) : result
   } catch (error) {
     return retry(error)
   } finally {
     isSyncPass = false
   }
+}
+
+/** Stops at the first issue, as `z.validate` and `v.is` do, but keeps the result. Returns undefined for other libraries. */
+function runAborting(schema: Schema<unknown> & Library, value: unknown): unknown {
+  if (schema['~standard'].vendor === 'valibot') return schema['~run']?.({ value }, ABORT_EARLY)
+  if (schema._zod === undefined || schema.safeParse === undefined) return undefined
+  const resultOf = ({ data, error }: Parsed): unknown => (error ? { issues: error.issues } : { value: data })
+  const parsed = tryOrUndefined(() => schema.safeParse?.(value, ABORT_EARLY))
+  return parsed === undefined ? schema.safeParseAsync?.(value, ABORT_EARLY).then(resultOf) : resultOf(parsed)
+}
+
+/** Runs a zod schema without the application's checks and transforms. Returns only issues that those cannot remove. */
+export function issuesWithoutCallbacks(schema: Schema<unknown> & Library, value: unknown): readonly unknown[] {
+  if ('__originalRun' in (schema._zod?.run ?? {})) return [] // A compiled schema does not call the wrappers.
+  if (!wrapped.has(schema)) wrapCallbacks(schema, EAGER_GETTERS_MAX)
+  const inputs: unknown[] = []
+  skipped = inputs
+  const issues = tryOrUndefined(() => schema.safeParse?.(value, { reportInput: true }).error?.issues) ?? []
+  skipped = undefined
+  if (inputs.length === 0) return issues
+  // A transform can change any value that it gets, but it supplies a missing field only if it gets an object or nothing.
+  if (inputs.some((input) => input === undefined || Object(input) === input)) return []
+  return issues.filter(
+    ({ code, received, input }) => code === 'invalid_type' && (received ?? typeof input) === 'undefined',
+  )
 }
 
 /** For callers that cannot wait. Returns undefined if the schema validates this value asynchronously. */
@@ -140,6 +186,8 @@ function wrap(owner: object, key: string, inner?: unknown): void {
   let isAsync = isAsyncFunction(inner ?? callback)
   isAnyCallbackAsync ||= isAsync
   const wrapper = function (this: unknown, ...args: unknown[]): unknown {
+    skipped?.push(key === 'transform' ? args[0] : null)
+    if (skipped !== undefined) return key === 'transform' ? args[0] : undefined
     const wasSyncPass = isSyncPass
     isSyncPass = false // The callback may parse another schema, and zod starts over if it throws.
     if (wasSyncPass && isAsync) throw NEEDS_ASYNC_PASS

@@ -1,111 +1,125 @@
 /**
- * Every schema library creates an issue for each missing field, so a small input of empty objects can fill the heap.
- * Standard Schema cannot stop early, and valid input can have more values than such an input. A sample of the long
- * arrays is therefore validated first, and only proof of very many issues refuses the input.
+ * A schema library creates an issue for each missing field, so a small input of empty objects can fill the heap. Standard
+ * Schema cannot stop early, and valid input can have more values than such an input. For a large value, this file lets
+ * the library stop at its first issue. Not every version of zod can, and arktype then names no issue, so their issues
+ * come from a sample, which is a copy with shorter arrays.
  */
 import { tryOrUndefined } from './errors.js'
-import { isThenable, whenSettled } from './promises.js'
-import { runSchema, type Schema } from './run-schema.js'
+import { issuesWithoutCallbacks, runSchema, type Schema } from './run-schema.js'
 import { type SchemaFault, schemaFaults } from './schema-faults.js'
 
-/** An input with less memory than this cannot have enough issues to matter. */
-export const SAMPLED_ABOVE_BYTES = 65_536
-/** A shorter array may be a tuple. */
-const LONG_ARRAY = 64
+/** A value is large from this many list items and nested objects on. */
+const LARGE_COUNT = 10_000
+/** A shorter array may be a tuple, and so may the head of a long array. */
+const LONG_ARRAY = 256
+const HEAD_ITEMS = 8
 const SAMPLE_ITEMS = 16
-const SAMPLED_ABOVE_ITEMS = 10_000
-/** The other items cannot make a field required, so this verdict is safe and its limit can be low. */
-const MISSING_FIELDS_MAX = 20_000
-/** Another issue may be a reference to an item that the sample lacks, so its limit is the heap itself. */
-const ISSUE_BYTES = 400
+/** If a sample suggests no more issues than this, the whole value is validated. */
+const ISSUES_MAX = 20_000
+const UNLOCATED: SchemaFault = { path: [], message: 'is invalid, and too large to list its issues' }
 
-type Faults = readonly SchemaFault[] | undefined
+type Failure = { readonly issues: readonly SchemaFault[]; readonly value?: undefined }
 
-/** The long arrays that a sample has shortened, by their copies. */
-type Shortened = Map<unknown, { readonly source: unknown; readonly stride: number }>
-
-interface Finding {
-  readonly faults: readonly SchemaFault[]
-  /** The arrays of the input that have invalid items. */
-  readonly arrays: ReadonlySet<unknown>
+interface Sample {
+  readonly value: unknown
+  /** Has each part of `value` that lacks items at any depth, with the distance between the items that it has kept. */
+  readonly strides: ReadonlyMap<unknown, number>
 }
 
-/**
- * Returns some of the issues if the value has too many to list, and otherwise `undefined`. Never fails.
- *
- * The first sample has only the long arrays, so that the checks of other fields run once for valid input. A schema may
- * fill the items from those fields, so a second sample confirms the finding, and shortens only the suspected arrays.
- */
-export function sampledFaults(
-  schema: Schema<unknown>,
+/** Like `runSchema`, but lists only some issues of a large value. `twin` is read in place of a value that has getters. */
+export function runSchemaBounded<Result>(
+  schema: Schema<Result>,
   value: unknown,
-  heapLimitBytes: number,
-): Faults | Promise<Faults> {
-  if ((tryOrUndefined(() => countItems(value)) ?? 0) < SAMPLED_ABOVE_ITEMS) return undefined
-  const examine = (suspects?: Finding['arrays']): unknown => {
-    const shortened: Shortened = new Map()
-    const sample = tryOrUndefined(() => thin(value, shortened, suspects, suspects !== undefined))
-    const result = tryOrUndefined(() => runSchema(schema, sample))
-    const judge = (given: unknown): Finding | undefined => findingOf(given, sample, shortened, heapLimitBytes)
-    return isThenable(result) ? Promise.resolve(result).then(judge, () => undefined) : judge(result)
-  }
-  const confirmed = whenSettled(examine(), (first) => first && examine((first as Finding).arrays))
-  return whenSettled(confirmed, (second) => (second as Finding | undefined)?.faults) as Faults | Promise<Faults>
+  twin: unknown = value,
+): Result | Failure | Promise<Result> {
+  if ((tryOrUndefined(() => countOf(twin)) ?? 0) < LARGE_COUNT) return runSchema(schema, value)
+  const failureOf = schema['~standard'].vendor === 'arktype' ? arktypeFailure : zodFailure
+  return tryOrUndefined(() => failureOf(schema, twin)) ?? runSchema(schema, value, true)
 }
 
-function findingOf(
-  result: unknown,
-  sample: unknown,
-  shortened: Shortened,
-  heapLimitBytes: number,
-): Finding | undefined {
-  const [faults, arrays] = [[] as SchemaFault[], new Set<unknown>()]
-  let [all, missing] = [0, 0]
-  for (const issue of (result as { issues?: Iterable<unknown> } | undefined)?.issues ?? []) {
-    const [fault] = schemaFaults([issue])
-    const sources: unknown[] = []
-    let [at, weight] = [sample, 1]
-    const path = (fault?.path ?? []).map((step) => {
-      const { source, stride = 1 } = shortened.get(at) ?? {}
-      sources.push(source)
-      weight *= stride
-      at = (at as Record<string | number, unknown> | undefined)?.[step]
-      return typeof step === 'number' ? step * stride : step
+/** The application's callbacks may have side effects or compare items, so they never see the sample. */
+function zodFailure(schema: Schema<unknown>, value: unknown): Failure | undefined {
+  if (schema['~standard'].vendor !== 'zod') return undefined
+  const lengthOf = ({ length }: unknown[]): number => (length < LONG_ARRAY ? length : SAMPLE_ITEMS)
+  const sample = sampleOf(value, lengthOf, { isSpread: true, countLeft: 2 * LARGE_COUNT })
+  const found = sample.strides.size === 0 ? [] : locate(issuesWithoutCallbacks(schema, sample.value), sample)
+  const inItems = found.filter(({ weight }) => weight > 1)
+  const estimate = inItems.reduce((sum, { weight }) => sum + weight, 0)
+  return estimate > ISSUES_MAX ? { issues: inItems.map(({ fault }) => fault) } : undefined
+}
+
+/** `allows` stops at the first issue, so the items that it has read contain that issue and few others. */
+function arktypeFailure(schema: Schema<unknown>, value: unknown): Failure | undefined {
+  const { allows } = schema as unknown as { allows(value: unknown): boolean }
+  if (allows(value)) return undefined
+  const readLengths = new Map<unknown, number>()
+  const watched = (part: unknown): unknown => (isPlain(part) ? new Proxy(part, { get }) : part)
+  const get = (part: object, key: string | symbol): unknown => {
+    if (typeof key === 'string' && Number(key) >= (readLengths.get(part) ?? 0)) readLengths.set(part, Number(key) + 1)
+    return watched(Reflect.get(part, key))
+  }
+  allows(watched(value))
+  const sample = sampleOf(value, (array) => Math.min(array.length, readLengths.get(array) ?? 0))
+  const found = locate((runSchema(schema, sample.value) as Partial<Failure>).issues ?? [], sample)
+  return { issues: found.length === 0 ? [UNLOCATED] : found.map(({ fault }) => fault) }
+}
+
+/** Gives each issue its path in the whole value, and the number of items that it stands for. */
+function locate(issues: readonly unknown[], { value, strides }: Sample): { fault: SchemaFault; weight: number }[] {
+  return schemaFaults(issues).flatMap(({ path: steps, message }) => {
+    let [part, weight] = [value, 1]
+    const path = steps.map((step) => {
+      const stride = strides.get(part) ?? 1
+      weight *= strides.has(part) && Array.isArray(part) && !(step in part) ? 0 : stride
+      part = Object(part)[step]
+      return typeof step === 'number' ? sourceIndex(step, stride) : step
     })
-    // The sample itself causes the issues outside the long arrays, and those about their length.
-    if (fault === undefined || weight === 1 || shortened.has(at)) continue
-    all += weight
-    if (at === undefined) missing += weight
-    faults.push({ ...fault, path })
-    for (const source of sources) arrays.add(source)
+    // The sample itself causes the issues about its missing items, and about the parts that lack them.
+    return weight === 0 || strides.has(part) ? [] : { fault: { path, message }, weight }
+  })
+}
+
+/** Keeps `lengthOf` items of each array, from its start or spread over it. Throws if the copy exceeds `countLeft` parts. */
+function sampleOf(
+  root: unknown,
+  lengthOf: (array: unknown[]) => number,
+  { isSpread = false, countLeft = Number.POSITIVE_INFINITY } = {},
+): Sample {
+  const strides = new Map<unknown, number>()
+  const copyOf = (value: unknown): unknown => {
+    countLeft -= isPlain(value) ? 1 : 1 + countOf(value)
+    if (countLeft < 0) throw new RangeError('the sample is too large')
+    if (!isPlain(value)) return value
+    const [known, items] = [strides.size, Array.isArray(value) ? value : []]
+    const length = lengthOf(items)
+    const stride = isSpread && length > 0 ? Math.floor(items.length / length) : 1
+    const copy = Array.isArray(value)
+      ? Array.from({ length }, (_, index) => copyOf(value[sourceIndex(index, stride)]))
+      : Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, copyOf(inner)]))
+    if (length < items.length || strides.size > known) strides.set(copy, stride)
+    return copy
   }
-  return missing > MISSING_FIELDS_MAX || all * ISSUE_BYTES > heapLimitBytes ? { faults, arrays } : undefined
+  return { value: copyOf(root), strides }
 }
 
-function countItems(value: unknown): number {
-  if (!isPlain(value)) return 0
-  let count = Array.isArray(value) ? value.length : 0
-  for (const inner of Array.isArray(value) ? value : Object.values(value))
-    if (count < SAMPLED_ABOVE_ITEMS) count += countItems(inner)
+function sourceIndex(index: number, stride: number): number {
+  return index < HEAD_ITEMS ? index : index * stride
+}
+
+/** Counts list items and nested objects, until the value is known to be large. */
+function countOf(value: unknown): number {
+  const isList = Array.isArray(value) || value instanceof Set || value instanceof Map
+  if (!isList && !isPlain(value)) return 0
+  let count = 0
+  for (const inner of isList ? value : Object.values(value)) {
+    if (typeof inner === 'object') count += 1 + countOf(inner)
+    else if (isList) count++
+    if (count >= LARGE_COUNT) break
+  }
   return count
-}
-
-/** Copies a value with a few items of each long array, or of each of the `suspects`. A schema may change the copy. */
-function thin(value: unknown, shortened: Shortened, suspects: Finding['arrays'] | undefined, isKept: boolean): unknown {
-  if (!isPlain(value)) return isKept ? value : undefined
-  if (!Array.isArray(value))
-    return Object.fromEntries(
-      Object.entries(value).map(([key, inner]) => [key, thin(inner, shortened, suspects, isKept)]),
-    )
-  const stride = (suspects?.has(value) ?? value.length >= LONG_ARRAY) ? Math.ceil(value.length / SAMPLE_ITEMS) : 1
-  const items = Array.from({ length: Math.ceil(value.length / stride) }, (_, index) =>
-    thin(value[index * stride], shortened, suspects, isKept || stride > 1),
-  )
-  if (stride > 1) shortened.set(items, { source: value, stride })
-  return items
 }
 
 function isPlain(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false
-  return Array.isArray(value) || [Object.prototype, null].includes(Object.getPrototypeOf(value))
+  return Array.isArray(value) || (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype
 }

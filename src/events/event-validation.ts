@@ -1,8 +1,8 @@
 /** The option `validate` of `subscribe`: checks each incoming event against the schema in the subscriber's contract. */
 import { invalidArgument } from '../base/errors.js'
 import { pathText } from '../base/names.js'
-import { runSchema } from '../base/run-schema.js'
 import { schemaFaults } from '../base/schema-faults.js'
+import { runSchemaBounded } from '../base/schema-sample.js'
 import type { ContractEvent } from '../rpc/index.js'
 import type { DeliveryHandler } from './subscriber-types.js'
 
@@ -19,7 +19,7 @@ export function withValidation(ref: string | ContractEvent, handler: DeliveryHan
   const { input } = ref
   if (input === undefined) return handler
   return async (data, event, delivery) => {
-    const result = await runSchema(input, data)
+    const result = await runSchemaBounded(input, data)
     if (!result.issues) return handler(result.value, event, delivery)
     const [first] = schemaFaults(result.issues)
     const problem = first === undefined ? '' : `: ${pathText('data', first.path)}: ${first.message}`

@@ -11,8 +11,8 @@ import { createFault } from '../../base/faults.js'
 import { describe, pathText } from '../../base/names.js'
 import { builtinModule } from '../../base/platform.js'
 import { whenSettled } from '../../base/promises.js'
-import { runSchema } from '../../base/run-schema.js'
 import { schemaFaults } from '../../base/schema-faults.js'
+import { runSchemaBounded } from '../../base/schema-sample.js'
 import { TokenBucket, type TokenRate } from '../../base/token-bucket.js'
 import { isSameMajor } from '../../base/versions.js'
 import { type ContractEvent, checkEventData, type PayloadCodec } from '../../rpc/index.js'
@@ -96,7 +96,7 @@ export class ContractCheck {
       } finally {
         budget.tryTake(this.#now(), Math.max(1, bytes.length / SAMPLE_BYTES))
       }
-      const result = runSchema(input, decodeData(this.#codec, bytes))
+      const result = runSchemaBounded(input, decodeData(this.#codec, bytes))
       return whenSettled(result, ({ issues }) => onResult(messagesByPath(issues || [])))
     }
     validate().catch(() => {})

@@ -9,14 +9,12 @@ import { declaredCode, isRpcError, type RemoteFailure, RpcError } from '../../ba
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { createFault } from '../../base/faults.js'
 import { errorSchemaOf, type Listed, listedFields } from '../../base/listed-fields.js'
-import type { MemoryBudget } from '../../base/memory-budget.js'
 import { describe, messageOf } from '../../base/names.js'
 import { isThenable, whenSettled } from '../../base/promises.js'
-import { SAMPLED_ABOVE_BYTES } from '../../base/schema-sample.js'
 import { TokenBucket } from '../../base/token-bucket.js'
 import { isDeclared } from '../api/call-counters.js'
 import { type ItemSink, nameOf, type Outcome } from '../api/call-request.js'
-import { checkArguments, checkItem, checkSample, type MethodSchemas, type Problem } from '../api/schemas.js'
+import { checkArguments, checkItem, type MethodSchemas, type Problem } from '../api/schemas.js'
 import { canFlow } from '../api/stream-kinds.js'
 import { closeStreams, isAsyncIterable, openStream, withErrorsIgnored } from '../api/user-streams.js'
 import { ItemPump } from '../streams/item-pump.js'
@@ -41,7 +39,6 @@ import {
 export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
   readonly node: string
   readonly now: () => number
-  readonly budget: MemoryBudget
   /** Reports an unexpected error once an hour for each source location and error code. */
   readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
 }
@@ -259,12 +256,7 @@ export class HandlerRunner {
   #runChecked(schemas: MethodSchemas, call: IncomingCall, run: (args: readonly unknown[]) => unknown): unknown {
     const { output } = schemas
     const refuse = (problem: Problem): Error => this.#invalidArguments(call, problem)
-    const check = (): unknown => checkArguments(schemas, call.args, refuse)
-    const checked =
-      call.argumentBytes > SAMPLED_ABOVE_BYTES
-        ? whenSettled(checkSample(schemas, call.args, this.#options.budget.heapLimitBytes, refuse), check)
-        : check()
-    return whenSettled(checked, (args) => {
+    return whenSettled(checkArguments(schemas, call.args, refuse), (args) => {
       const result = run(args as readonly unknown[])
       // The items of a stream are checked one by one.
       if (output === undefined || call.output !== undefined) return result

@@ -1,0 +1,169 @@
+/** Large values, validated by real schema libraries. */
+import { type } from 'arktype'
+import * as v from 'valibot'
+import { describe, expect, it } from 'vitest'
+import { z as z4 } from 'zod'
+import * as mini from 'zod/mini'
+import { z as z3 } from 'zod/v3'
+import { z as oldest3 } from 'zod-3-oldest'
+import { z as oldest4 } from 'zod-4-oldest'
+import { schemaFaults } from '../../../src/base/schema-faults.js'
+import { runSchemaBounded } from '../../../src/base/schema-sample.js'
+import type { StandardSchemaV1 } from '../../../src/index.js'
+
+const COUNT = 12_000
+const listOf = <Item>(itemOf: (index: number) => Item, length = COUNT): Item[] =>
+  Array.from({ length }, (_, index) => itemOf(index))
+const validRow = (id: number) => ({ id, cents: 1 })
+
+async function check(schema: unknown, value: unknown) {
+  const result = await runSchemaBounded(schema as StandardSchemaV1, value)
+  const paths = schemaFaults(result.issues).map(({ path }) => path.join('.'))
+  return { count: result.issues?.length ?? 0, paths, value: result.issues ? undefined : result.value }
+}
+
+const ZODS = Object.entries({ 'zod 3': z3, 'zod 3.24': oldest3, 'zod 4': z4, 'zod 4.0': oldest4 }) as [
+  string,
+  typeof z4,
+][]
+const rowsOf = (z: typeof z4) => z.object({ rows: z.array(z.object({ id: z.number(), cents: z.number() })) })
+const STOPPING = Object.entries({
+  'zod 4': rowsOf(z4),
+  'zod mini': rowsOf(mini as never),
+  valibot: v.object({ rows: v.array(v.object({ id: v.number(), cents: v.number() })) }),
+  arktype: type({ rows: type({ id: 'number', cents: 'number' }).array() }),
+})
+const OTHERS = ZODS.filter(([name]) => name !== 'zod 4').map(([name, z]) => [name, rowsOf(z)] as const)
+
+describe.each([...STOPPING, ...OTHERS])('with %s', (_name, schema) => {
+  it('a long list of invalid items gets few issues', async () => {
+    const { count, paths } = await check(schema, { rows: listOf(() => ({})) })
+    expect(count).toBeLessThan(100)
+    expect(paths[0]).toMatch(/^rows\.0\./)
+  })
+
+  it('a long list whose later items are invalid gets few issues, which name those items', async () => {
+    const { count, paths } = await check(schema, { rows: listOf((id) => (id < 1_000 ? validRow(id) : {}), 40_000) })
+    expect(count).toBeLessThan(100)
+    expect(Math.min(...paths.map((path) => Number(path.split('.')[1])))).toBeGreaterThanOrEqual(1_000)
+    expect(count).toBeGreaterThan(0)
+  })
+
+  it('the only invalid item of a long list is named', async () => {
+    const rows = listOf((id) => (id === 7_001 ? { id, cents: 'one' } : validRow(id)))
+    expect((await check(schema, { rows })).paths).toEqual(['rows.7001.cents'])
+  })
+
+  it('a short list gets all of its issues', async () => {
+    expect((await check(schema, { rows: listOf(() => ({}), 300) })).count).toBe(600)
+  })
+
+  it('a valid long list is returned whole', async () => {
+    expect((await check(schema, { rows: listOf(validRow) })).value).toEqual({ rows: listOf(validRow) })
+  })
+})
+
+it.each(STOPPING)('%s stops early in a list that is valid wherever a sample looks', async (_name, schema) => {
+  const rows = listOf((id) => (id < 8 || id % (COUNT / 16) === 0 ? validRow(id) : {}))
+  const { count, paths } = await check(schema, { rows })
+  expect([count <= 2, paths[0]]).toEqual([true, expect.stringMatching(/^rows\.8\./)])
+})
+
+it('arktype refuses a list that is too long, although its sample is valid', async () => {
+  const { paths } = await check(type({ rows: 'number[] <= 11000' }), { rows: listOf((id) => id) })
+  expect(paths).toHaveLength(1)
+})
+
+it('valibot validates a valid long list once, also with an asynchronous check', async () => {
+  let runs = 0
+  const item = v.pipeAsync(
+    v.number(),
+    v.checkAsync(async () => ++runs > 0),
+  )
+  const { count } = await check(
+    v.arrayAsync(item),
+    listOf((id) => id),
+  )
+  expect([count, runs]).toEqual([0, COUNT])
+})
+
+describe.each(ZODS)('with %s, the sample', (_name, z) => {
+  const row = z.object({ id: z.number(), unit: z.string(), note: z.string() })
+
+  it('runs no check and no transform, so each runs once for a valid value', async () => {
+    const runs = { check: 0, transform: 0, list: 0 }
+    const item = z
+      .number()
+      .refine(() => ++runs.check > 0)
+      .transform(() => ++runs.transform)
+    const schema = z.array(item).refine(async () => ++runs.list > 0)
+    await check(schema, [])
+    runs.list = 0
+    const { count } = await check(
+      z.array(item),
+      listOf((id) => id),
+    )
+    expect([count, runs.check, runs.transform]).toEqual([0, COUNT, COUNT])
+    expect([
+      (
+        await check(
+          schema,
+          listOf((id) => id),
+        )
+      ).count,
+      runs.list,
+    ]).toEqual([0, 1])
+  })
+
+  it('finds missing fields beside a field with a transform', async () => {
+    const schema = z.array(row.extend({ id: z.string().transform(Number), name: z.string().min(1) }))
+    expect(
+      (
+        await check(
+          schema,
+          listOf(() => ({ id: '1' })),
+        )
+      ).count,
+    ).toBeLessThan(100)
+  })
+
+  it('finds items that only fail a built-in check', async () => {
+    expect(
+      (
+        await check(
+          z.array(z.string().min(1)),
+          listOf(() => '', 30_000),
+        )
+      ).count,
+    ).toBe(16)
+  })
+
+  const fillFromFirst = (rows: unknown) => (rows as object[]).map((one) => ({ unit: 'kg', note: '', ...one }))
+  const count = z.string().transform(Number).pipe(z.number())
+  const withDefault = count.prefault?.('1') ?? count.default('1' as never)
+  const columns = listOf((index) => (index % 3 === 0 ? z.string() : z.number()), 80)
+  const vector = z.union([z.array(z.number()).length(300), z.array(z.string()).length(300)])
+  it.each([
+    ['a transform fills its items', z.preprocess(fillFromFirst, z.array(row)), () => listOf((id) => ({ id }))],
+    ['a transform converts a field', z.array(z.object({ count })), () => listOf(() => ({ count: '1' }), 30_000)],
+    ['a transform converts a default', z.array(z.object({ withDefault })), () => listOf(() => ({}), 30_000)],
+    ['it has a minimum length', z.array(z.number()).min(30_000), () => listOf((id) => id, 30_000)],
+    [
+      'it has a header',
+      z.tuple([z.string(), z.boolean()]).rest(z.number()),
+      () => ['a', true, ...listOf((id) => id, 400_000)],
+    ],
+    [
+      'its items are long tuples',
+      z.array(z.tuple(columns as never)),
+      () => listOf(() => listOf((index) => (index % 3 === 0 ? 'a' : 1), 80), 1_000),
+    ],
+    [
+      'its items are lists of a fixed length',
+      z.array(z.object({ vector })),
+      () => listOf(() => ({ vector: listOf((id) => id, 300) }), 1_600),
+    ],
+  ])('does not refuse a valid list if %s', async (_condition, schema, make) => {
+    expect((await check(schema, make())).paths).toEqual([])
+  })
+})
