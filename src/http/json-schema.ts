@@ -3,6 +3,7 @@
  * result. The standard does not cover dates, bigints, maps, sets and bytes. Library-specific options therefore describe
  * their JSON form, and mark it with the keyword `x-native`.
  */
+import { tryOrUndefined } from '../base/errors.js'
 import { runSchemaSync } from '../base/run-schema.js'
 import type { StandardSchemaV1 } from '../rpc/index.js'
 
@@ -77,7 +78,7 @@ function ofZod(schema: ZodSchema, side: Side, isContents: boolean): JsonSchema |
   if (found === undefined && side === 'input' && OPAQUE_TYPES.includes(type))
     return mayAcceptPlainObjects(zodClassOf(schema) ?? Object) ? OPAQUE_SCHEMA : { [OPAQUE]: 'class' }
   if (found === undefined || valueType === undefined || isContents) return found
-  const { $schema, ...contents } = convert(valueType, side, true) ?? {}
+  const { $schema, ...contents } = jsonSchemaOf(valueType, side, true) ?? {}
   if (JSON.stringify(contents).includes('"$ref"')) return found
   return { ...found, [type === 'set' ? 'items' : 'additionalProperties']: contents }
 }
@@ -89,19 +90,16 @@ function libraryOptionsOf(vendor: string, side: Side, isContents: boolean): obje
   return vendor === 'zod' ? { unrepresentable: 'any', override } : undefined
 }
 
-/** Returns `undefined` if the schema library cannot produce a JSON Schema. */
-export function jsonSchemaOf(schema: StandardSchemaV1 | undefined, side: Side): JsonSchema | undefined {
-  return convert(schema, side, false)
-}
-
-function convert(schema: StandardSchemaV1 | undefined, side: Side, isContents: boolean): JsonSchema | undefined {
+/** Returns `undefined` if the schema library cannot produce a JSON Schema, which `createGateway` reports. */
+export function jsonSchemaOf(
+  schema: StandardSchemaV1 | undefined,
+  side: Side,
+  isContents = false,
+): JsonSchema | undefined {
   type Converters = Record<typeof side, (options: object) => JsonSchema>
   const { vendor = '', jsonSchema } = (schema?.['~standard'] ?? {}) as { vendor?: string; jsonSchema?: Converters }
-  try {
-    return jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions: libraryOptionsOf(vendor, side, isContents) })
-  } catch {
-    return undefined // `createGateway` reports it
-  }
+  const libraryOptions = libraryOptionsOf(vendor, side, isContents)
+  return tryOrUndefined(() => jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions }))
 }
 
 /**
@@ -109,13 +107,9 @@ function convert(schema: StandardSchemaV1 | undefined, side: Side, isContents: b
  * is asked. A schema that throws or validates asynchronously counts as rejecting the value.
  */
 export function accepts(schema: StandardSchemaV1 | undefined, value: unknown): boolean {
-  try {
-    if (schema === undefined) return true
-    const result = runSchemaSync(schema, value)
-    return result !== undefined && !result.issues
-  } catch {
-    return false
-  }
+  if (schema === undefined) return true
+  const result = tryOrUndefined(() => runSchemaSync(schema, value))
+  return result !== undefined && !result.issues
 }
 
 /** ArkType keeps undeclared keys by default. The other libraries remove them, unless the schema is open. */

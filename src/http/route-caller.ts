@@ -12,19 +12,20 @@ import { createFaultReporter } from './faults.js'
 import type { CallHeaders, GatewayOptions } from './gateway-options.js'
 import { readBody } from './input/body.js'
 import { tooLarge } from './input/body-bytes.js'
+import { BodyMemory } from './input/body-memory.js'
 import { resolveInexact } from './input/inexact-numbers.js'
 import { inputOf } from './input/input.js'
 import { truncateTracestate } from './input/tracestate.js'
 import { validatedInput } from './input/validated-input.js'
 import { LoopQueue } from './loop-queue.js'
 import type { ServedRoute } from './provider-check.js'
-import { badRequest, Problem } from './responses/problem.js'
+import { Problem } from './responses/problem.js'
 import { isResponse, type Reply } from './responses/replies.js'
 import { Responder } from './responses/responder.js'
 import { SharedReplies } from './responses/shared-replies.js'
 import { StreamReplies } from './responses/stream-replies.js'
 import { sheddingTimeouts } from './shed-routes.js'
-import { callWithUpload } from './transfer.js'
+import { callMethod } from './transfer.js'
 
 /** Never rejects. `segments` are those of the request's path. */
 export type RouteCaller = (
@@ -36,22 +37,19 @@ export type RouteCaller = (
 
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}$/
 
+/** A script that only writes the OpenAPI document has no node, so the node is not used before the first request. */
 export function createRouteCaller(node: ShoalNode, options: GatewayOptions): RouteCaller {
   const { maxBodyBytes = 1_048_576, bodyTimeout: timeoutMs = 10_000, retry, ignoreQuery } = options
   const streams = new StreamReplies(node)
   const loopQueue = new LoopQueue({ clock: systemClock, timeoutOf: sheddingTimeouts(node) })
-  const responderContext = {
-    // A script that only writes the OpenAPI document has no node, so the node is not used before the first request.
-    get nodeName(): string {
-      return node.name
-    },
-    reportFault: createFaultReporter(node),
-  }
+  const responderContext = { node, reportFault: createFaultReporter(node) }
   const feeds = new SharedReplies(node, responderContext)
 
   return async (request, route, segments, query) => {
     const { contract, method, definition } = route
-    const limits = { bytesMax: route.maxBodyBytes ?? maxBodyBytes, timeoutMs }
+    const memory = new BodyMemory(node, route)
+    const limits = { bytesMax: route.maxBodyBytes ?? maxBodyBytes, timeoutMs, memory }
+    let streamed: Reply | undefined
     const responder = new Responder(responderContext, route, request)
     loopQueue.recordRequest()
     try {
@@ -60,13 +58,10 @@ export function createRouteCaller(node: ShoalNode, options: GatewayOptions): Rou
       const own = options.headers && (await options.headers(request.request(), target))
       if (isResponse(own)) return responder.ofError(own)
       const { body, upload, mayBeInexact } = await readBody(request, route, limits)
-      const merged = inputOf(route, { segments, query, body, ignoreQuery })
-      const checked = mayBeInexact ? await resolveInexact(definition.schemas?.input, merged) : { value: merged }
-      if ('refusal' in checked) throw badRequest(checked.refusal)
-      const input = route.mayLackContract()
-        ? await validatedInput(node, route, checked.value, { retry, signal: request.signal })
-        : checked.value
-      const args = upload === undefined ? [input] : [input, upload]
+      let input = inputOf(route, { segments, query, body, ignoreQuery })
+      memory.addParsed(body, input)
+      if (mayBeInexact) input = await resolveInexact(definition.schemas?.input, input)
+      if (route.mayLackContract()) input = await validatedInput(node, route, input, { retry, signal: request.signal })
       const callOptions: CallCbOptions = {
         signal: request.signal,
         headers: headersOf(request, plainHeaders(own)),
@@ -76,14 +71,16 @@ export function createRouteCaller(node: ShoalNode, options: GatewayOptions): Rou
       const queued = loopQueue.wait(route)
       if (queued !== undefined) await queued
       responder.isCalled = true
-      if (definition.kind === 'method' && upload === undefined)
-        return responder.ofResult(await node.callCb(contract, method, args, callOptions))
-      const planned = { route, args, options: callOptions }
-      if (definition.kind === 'method') return responder.ofResult(await callWithUpload(node, planned))
+      const planned = { route, args: upload === undefined ? [input] : [input, upload], options: callOptions, memory }
+      if (definition.kind === 'method') return responder.ofResult(await callMethod(node, planned))
       if (route.shared) return await feeds.reply(request, planned)
-      return responder.ofStream(await streams.reply(request, planned, responder))
+      streamed = responder.ofStream(await streams.reply(request, planned, responder))
+      return streamed
     } catch (error) {
       return responder.ofError(error)
+    } finally {
+      // An open stream keeps its input until its transfer closes.
+      if (streamed?.chunks === undefined) memory.release()
     }
   }
 }

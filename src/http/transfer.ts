@@ -8,6 +8,7 @@
 import { TIMER_MS_MAX } from '../base/options.js'
 import type { NodeClock, ShoalNode } from '../index.js'
 import type { CallCbOptions, StreamCbOptions } from '../rpc/index.js'
+import type { BodyMemory } from './input/body-memory.js'
 import { Problem } from './responses/problem.js'
 import type { Route } from './routes.js'
 
@@ -23,6 +24,8 @@ export interface PlannedCall {
   readonly route: Route
   readonly args: readonly unknown[]
   readonly options: CallCbOptions
+  /** Released when the transfer closes. */
+  readonly memory?: BodyMemory
 }
 
 export class Transfer {
@@ -40,12 +43,13 @@ export class Transfer {
   #countedFrom: number
 
   /** Starts the timer. The owner must call `close`. */
-  constructor(clock: NodeClock, { route: { definition }, args, options }: PlannedCall) {
+  constructor(clock: NodeClock, { route: { definition }, args, options, memory }: PlannedCall) {
     const { timeout, kind } = definition
     const isUpload = definition.schemas?.upload === true
     const itemTimeout = kind === 'stream' ? definition.itemTimeout : undefined
     this.#clock = clock
     this.#client = options.signal
+    if (memory !== undefined) this.#closed.signal.addEventListener('abort', () => memory.release())
     this.#hasIdleTimeout = timeout === undefined
     this.#countedFrom = clock.now()
     this.args = isUpload ? [args[0], this.#tracked(args[1] as AsyncIterable<Uint8Array>)] : args
@@ -108,12 +112,10 @@ export class Transfer {
   }
 }
 
-/** Calls a method that takes an upload and returns a single result. */
-export async function callWithUpload(node: ShoalNode, call: PlannedCall): Promise<unknown> {
+/** Calls a method that returns a single result. Only an upload is a transfer. */
+export function callMethod(node: ShoalNode, call: PlannedCall): Promise<unknown> {
+  const { contract, method, definition } = call.route
+  if (!definition.schemas?.upload) return node.callCb(contract, method, call.args, call.options)
   const transfer = new Transfer(node.clock, call)
-  try {
-    return await node.callCb(call.route.contract, call.route.method, transfer.args, transfer.options)
-  } finally {
-    transfer.close()
-  }
+  return node.callCb(contract, method, transfer.args, transfer.options).finally(() => transfer.close())
 }

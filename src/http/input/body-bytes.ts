@@ -1,10 +1,12 @@
-/** Reads the bytes of a request body, within its size limit and timeout. It knows nothing about their format. */
+/** Reads the bytes of a request body, within its limits of size, time and memory. It knows nothing about their format. */
 import { Readable } from 'node:stream'
 import { badRequest, Problem } from '../responses/problem.js'
+import type { BodyMemory } from './body-memory.js'
 
 export interface BodyLimits {
   readonly bytesMax: number
   readonly timeoutMs: number
+  readonly memory: Pick<BodyMemory, 'addBytes'>
 }
 
 /** An unread body. */
@@ -30,6 +32,11 @@ function tooSlow({ timeoutMs }: BodyLimits): Problem {
 /** The server's own middleware has taken or changed bytes. The explanation goes into the fault, and not to the client. */
 export function bodyLost(explanation: string): Problem {
   return Object.assign(new Problem(500, 'INTERNAL'), { detail: explanation })
+}
+
+/** Charges a chunk that brings the body to `size` bytes, or returns why the body is refused. */
+function admit(bytes: number, size: number, limits: BodyLimits): Problem | undefined {
+  return size > limits.bytesMax ? tooLarge(limits) : limits.memory.addBytes(bytes)
 }
 
 function incomplete({ errored }: Readable): Problem {
@@ -68,8 +75,10 @@ export class GrowingBuffer {
 
 /** Reads a whole body. The timeout applies to the body as a whole. */
 export function readAll(body: BodySource, limits: BodyLimits): Promise<Buffer> {
-  if (body instanceof Uint8Array)
-    return body.length > limits.bytesMax ? Promise.reject(tooLarge(limits)) : Promise.resolve(bufferOf(body))
+  if (body instanceof Uint8Array) {
+    const refusal = admit(body.length, body.length, limits)
+    return refusal ? Promise.reject(refusal) : Promise.resolve(Buffer.from(body.buffer, body.byteOffset, body.length))
+  }
   return new Promise((resolve, reject) => {
     const all = new GrowingBuffer()
     let size = 0
@@ -85,8 +94,9 @@ export function readAll(body: BodySource, limits: BodyLimits): Promise<Buffer> {
       // Another listener of the server can call `setEncoding` after this read has started.
       const chunk = typeof given === 'string' ? Buffer.from(given, body.readableEncoding ?? 'utf8') : given
       size += chunk.length
-      if (size > limits.bytesMax) end(tooLarge(limits))
-      else all.add(chunk)
+      const refusal = admit(chunk.length, size, limits)
+      if (refusal === undefined) all.add(chunk)
+      else end(refusal)
     }
     const handleClose = (): unknown => body.readableEnded || end(incomplete(body))
     const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs).unref()
@@ -109,7 +119,8 @@ export async function* chunksOf(body: BodySource, limits: BodyLimits): AsyncGene
     if (body.destroyed) throw incomplete(body)
     const chunk: Buffer | null = body.read()
     size += chunk?.length ?? 0
-    if (size > limits.bytesMax) throw tooLarge(limits)
+    const refusal = admit(chunk?.length ?? 0, size, limits)
+    if (refusal !== undefined) throw refusal
     if (chunk === null) await waitForChange(body, limits)
     else yield* slicesOf(chunk)
   }
@@ -134,8 +145,4 @@ function waitForChange(body: Readable, limits: BodyLimits): Promise<void> {
     const timer = setTimeout(() => end(tooSlow(limits)), limits.timeoutMs).unref()
     for (const event of CHANGES) body.on(event, handleChange)
   })
-}
-
-function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, length)
 }

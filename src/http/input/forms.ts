@@ -43,6 +43,7 @@ const SPACE = 0x20
 const OCTET_STREAM = 'application/octet-stream'
 /** Bounds the text fields of an upload, because they are held in memory and `maxBodyBytes` may be `Infinity`. */
 const UPLOAD_TEXT_BYTES_MAX = 1_048_576
+const TOO_MUCH_TEXT = `the text fields of an upload must not be larger than ${UPLOAD_TEXT_BYTES_MAX} bytes in total`
 
 /** Whether a schema describes the name and media type of the file of an upload. */
 export function isFileHead({ properties = {} }: JsonSchema): boolean {
@@ -101,7 +102,7 @@ export async function readUpload(parts: Parts, isField: (head: PartHead) => bool
     } else if (fileHead !== undefined) first = value
     else {
       textBytes += value.length
-      if (textBytes > UPLOAD_TEXT_BYTES_MAX) throw tooMuchText()
+      if (textBytes > UPLOAD_TEXT_BYTES_MAX) throw new Problem(413, 'TOO_LARGE', { detail: TOO_MUCH_TEXT })
       texts.at(-1)?.[1].add(value)
     }
   }
@@ -125,11 +126,6 @@ async function* fileChunksOf(first: Buffer | undefined, parts: Parts): AsyncGene
 function afterFile(head: PartHead): Problem {
   if (isFile(head)) return badRequest(`this route takes one file, but the form has another in ${quote(head.field)}`)
   return badRequest(`the field ${quote(head.field)} comes after the file; put the file last in the form`)
-}
-
-function tooMuchText(): Problem {
-  const detail = `the text fields of an upload must not be larger than ${UPLOAD_TEXT_BYTES_MAX} bytes in total`
-  return new Problem(413, 'TOO_LARGE', { detail })
 }
 
 function isFile({ filename, type = '' }: PartHead): boolean {

@@ -5,11 +5,10 @@
  * A JSON Schema does not show what a transformation reads, and not every library has one. The schema itself is therefore
  * run on the input, with a getter in place of each inexact number.
  */
-import { runSchema } from '../../base/run-schema.js'
+import { runSchemaBounded } from '../../base/schema-sample.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
+import { badRequest } from '../responses/problem.js'
 import { toJson } from '../values.js'
-
-type Resolved = { readonly value: unknown } | { readonly refusal: string }
 
 /** Returns what stands for an inexact number until `resolveInexact`. No input can otherwise contain a symbol. */
 export function markInexact(subject: string): symbol {
@@ -17,10 +16,10 @@ export function markInexact(subject: string): symbol {
 }
 
 /**
- * Returns a refusal if the schema reads or keeps a marked number. Otherwise returns the input with `NaN` for each marker,
+ * Throws a `Problem` if the schema reads or keeps a marked number. Otherwise returns the input with `NaN` for each marker,
  * so that a provider with a newer schema does not receive a rounded number either.
  */
-export async function resolveInexact(schema: StandardSchemaV1 | undefined, input: unknown): Promise<Resolved> {
+export async function resolveInexact(schema: StandardSchemaV1 | undefined, input: unknown): Promise<unknown> {
   let first: symbol | undefined
   let used: symbol | undefined
   const probe = copyOf(input, (marker) => {
@@ -31,16 +30,17 @@ export async function resolveInexact(schema: StandardSchemaV1 | undefined, input
     }
     return { get }
   })
-  if (first === undefined) return { value: input }
+  if (first === undefined) return input
+  const value = copyOf(input, () => ({ value: Number.NaN, writable: true }))
   try {
     // `toJson` reads the numbers that the schema has passed on unread.
-    if (used === undefined) toJson(schema === undefined ? probe : await runSchema(schema, probe))
+    if (used === undefined) toJson(schema === undefined ? probe : await runSchemaBounded(schema, probe, value))
   } catch {
     used ??= first
   }
-  if (used === undefined) return { value: copyOf(input, () => ({ value: Number.NaN, writable: true })) }
+  if (used === undefined) return value
   const limit = `JSON numbers are exact only up to ${Number.MAX_SAFE_INTEGER}`
-  return { refusal: `the body contains ${used.description}, but ${limit}; send it as a string` }
+  throw badRequest(`the body contains ${used.description}, but ${limit}; send it as a string`)
 }
 
 /** Returns a deep copy with a property in place of each marker. A schema may modify its input, so the probe is a copy too. */

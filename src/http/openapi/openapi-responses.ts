@@ -3,9 +3,10 @@ import { STATUS_CODES } from 'node:http'
 import { runSchemaSync } from '../../base/run-schema.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { branchesOf, type JsonSchema, NATIVE, typesOf } from '../json-schema.js'
+import { EVENTS } from '../responses/event-source.js'
 import { PROBLEM_TYPE } from '../responses/problem.js'
 import { BYTES, hasBody } from '../responses/replies.js'
-import { EVENTS, LINES } from '../responses/stream-replies.js'
+import { LINES } from '../responses/stream-replies.js'
 import type { Route } from '../routes.js'
 
 type Content = Record<string, { readonly schema: JsonSchema }>

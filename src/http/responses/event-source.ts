@@ -9,7 +9,7 @@
  * A temporary failure is therefore sent with status 200. A stream that must not run again gets a reserved ID, and a
  * request with that ID gets status 204. The gateway keeps no state for this, so any gateway can handle the reconnect.
  */
-import { isRpcError } from '../../base/errors.js'
+import { isRpcError, tryOrUndefined } from '../../base/errors.js'
 import type { Inbound } from '../adapters/inbound.js'
 import type { Route } from '../routes.js'
 import { dataOf, toJson } from '../values.js'
@@ -27,9 +27,8 @@ const FINAL_ID_FIELD = `id: ${FINAL_ID}\n`
  * and its cache mode `no-store` makes the browser add both cache headers.
  */
 export function isEventSource(request: Inbound): boolean {
-  const { method } = request
   const bypassesCache = request.header('cache-control') === 'no-cache' && request.header('pragma') === 'no-cache'
-  return method === 'GET' && request.header('accept') === EVENTS && bypassesCache
+  return request.method === 'GET' && request.header('accept') === EVENTS && bypassesCache
 }
 
 /** Whether a stream that failed in this way should be requested again. `error` is the cause of `problem`. */
@@ -87,9 +86,5 @@ function encodeEventId(id: unknown): string | undefined {
 
 /** Returns the ID of the item that the header `Last-Event-ID` refers to. */
 export function decodeEventId(header: string): string {
-  try {
-    return decodeURIComponent(header)
-  } catch {
-    return header // The client has chosen this value itself.
-  }
+  return tryOrUndefined(() => decodeURIComponent(header)) ?? header // The client may have chosen the value itself.
 }

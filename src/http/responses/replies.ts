@@ -1,7 +1,7 @@
 /** Encodes the result of a call as an HTTP reply, independently of the server that sends it. */
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types'
 import type { Route } from '../routes.js'
-import { toJson } from '../values.js'
+import { JSON_TYPE, toJson } from '../values.js'
 import type { Problem } from './problem.js'
 
 export interface Reply {
@@ -32,7 +32,6 @@ export interface Reply {
 export const BYTES = 'application/octet-stream'
 
 const TEXT_TYPE = /^text\//i
-const JSON_TYPE = /^application\/([\w.-]+\+)?json *(;|$)/i
 const CHARSET = /; *charset=("[^"]*"|[^;]*)/i
 
 /** `handlerType` is the media type that the handler has set. Throws if the result cannot be sent. */

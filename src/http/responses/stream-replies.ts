@@ -25,7 +25,6 @@ import type { Problem } from './problem.js'
 import { BYTES, contentOf, type Reply, rawHeaders } from './replies.js'
 import { type Chunk, linesFormat, rawFormat } from './stream-format.js'
 
-export { EVENTS }
 export const LINES = 'application/x-ndjson'
 
 /**

@@ -26,6 +26,7 @@ const refusal = (status: number, cause: string) => ({
   detail: expect.stringContaining(cause),
   bytes: undefined,
 })
+const AMPLE_MEMORY = { addBytes: () => undefined }
 const create = (it: Contract['methods'][string], options: object) =>
   createGateway({ name: 'gateway' } as never, [defineService('own', { version: '1.0.0' }, { it })], options)
 
@@ -184,7 +185,7 @@ describe('a form on an upload route', () => {
     source.write(FILE)
     const request = { header: (name: string) => MULTIPART[name], body: () => source }
     const route = { verb: 'POST', definition: ANY_UPLOAD, forms: true }
-    await readBody(request as never, route as never, { bytesMax: 1_000, timeoutMs: 60_000 })
+    await readBody(request as never, route as never, { bytesMax: 1_000, timeoutMs: 60_000, memory: AMPLE_MEMORY })
     await new Promise(setImmediate)
     expect(source.resume().readableFlowing).toBe(true)
   })
@@ -279,7 +280,11 @@ describe('limits', () => {
     const source = new PassThrough()
     const request = { header: (name: string) => MULTIPART[name], body: () => source }
     const route = { verb: 'POST', definition: ANY, forms: true }
-    const read = readBody(request as never, route as never, { bytesMax: 1_000, timeoutMs: 10_000 })
+    const read = readBody(request as never, route as never, {
+      bytesMax: 1_000,
+      timeoutMs: 10_000,
+      memory: AMPLE_MEMORY,
+    })
     for (const chunk of [FILE, FILE, '--XyZ--']) {
       await vi.advanceTimersByTimeAsync(9_000)
       source.write(chunk)

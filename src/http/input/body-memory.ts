@@ -1,0 +1,59 @@
+/** Charges the body of one request to the memory budget, from its first chunk until its call ends. */
+import { budgetOf, CHARGED_ABOVE_BYTES } from '../../base/memory-budget.js'
+import { sizeOf } from '../../base/value-size.js'
+import type { ShoalNode } from '../../index.js'
+import { Problem } from '../responses/problem.js'
+import type { Route } from '../routes.js'
+
+export class BodyMemory {
+  readonly #node: ShoalNode
+  /** Each route is an account. */
+  readonly #route: Route
+  #heapBytes = 0
+  #outsideBytes = 0
+  #readBytes = 0
+  #isParsed = false
+
+  constructor(node: ShoalNode, route: Route) {
+    this.#node = node
+    this.#route = route
+  }
+
+  /**
+   * Returns a refusal if there is no memory. The bytes stay charged after parsing, because the call keeps an encoded copy
+   * of its input. Bytes that arrive after parsing belong to the stream of an upload, which does not keep them.
+   */
+  addBytes(bytes: number): Problem | undefined {
+    if (this.#isParsed) return undefined
+    this.#readBytes += bytes
+    return this.#readBytes > CHARGED_ABOVE_BYTES ? this.#charge(0, this.#readBytes - this.#outsideBytes) : undefined
+  }
+
+  /** Throws if there is no memory. The input is measured, because a framework may have parsed the body. */
+  addParsed(body: unknown, input: unknown): void {
+    this.#isParsed = true
+    if (body === undefined || (this.#readBytes > 0 && this.#readBytes <= CHARGED_ABOVE_BYTES)) return
+    const { heap } = sizeOf(input)
+    const refusal = heap > CHARGED_ABOVE_BYTES ? this.#charge(heap, 0) : undefined
+    if (refusal !== undefined) throw refusal
+  }
+
+  /** May be called more than once. */
+  release(): void {
+    if (this.#heapBytes + this.#outsideBytes > 0) this.#record(-this.#heapBytes, -this.#outsideBytes)
+  }
+
+  #charge(heap: number, outside: number): Problem | undefined {
+    const budget = budgetOf(this.#node)
+    if (budget.admits(this.#route)) return void this.#record(heap, outside)
+    const problem = new Problem(503, 'OVERLOADED', { detail: 'too many large requests are in progress' })
+    // The cause and the remedy go into the fault, and not to the client.
+    return Object.assign(problem, { detail: budget.describe(this.#route, 'the request bodies of this route') })
+  }
+
+  #record(heap: number, outside: number): void {
+    budgetOf(this.#node).charge(this.#route, heap, outside)
+    this.#heapBytes += heap
+    this.#outsideBytes += outside
+  }
+}
