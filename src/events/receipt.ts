@@ -1,5 +1,4 @@
 /** The receipt of a published event, which lists who accepted the event and who missed it. */
-import type { DataSnapshot } from './data-snapshot.js'
 import type { Target } from './delivery.js'
 import { NO_GROUP } from './subscriptions/pattern-tree.js'
 
@@ -39,14 +38,12 @@ export class ReceiptBuilder {
   isAfterClose = false
   /** Whether the event was queued for so long that it is lost even if its subscriber has unsubscribed since. */
   isOverdue = false
-  /** The data as it was published, for a failover, because the caller of `publish` may have changed it since. */
-  snapshot: DataSnapshot | undefined
-  /** The size of the event's encoded data, or 0 if the publisher has not encoded it. */
+  /** The approximate memory of the event's data, or 0 if the data is passed by reference. */
   dataBytes = 0
   /** The waits for slow nodes. Each has recorded its outcome when it resolves, and none rejects. */
   readonly waits: Promise<void>[] = []
   /** The time at which those waits end at the latest. */
-  deadlineAt: number = Number.POSITIVE_INFINITY
+  deadlineAt = 0
 
   /** Whether any subscriber has received the event or may still receive it. */
   get mayBeReceived(): boolean {

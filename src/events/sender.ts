@@ -1,11 +1,10 @@
 /**
  * Delivers an event at most once to a node that `publisher.ts` has chosen. The event waits in `backlogs.ts` if the node
- * is unresponsive, and fails over to another member of its group if the node refuses it.
+ * is unresponsive or has no memory for it, and fails over to another member of its group if the node refuses it.
  */
 import type { Clock } from '../base/clock.js'
 import { Deadlines } from '../base/deadlines.js'
 import { messageOf } from '../base/names.js'
-import { within } from '../base/promises.js'
 import type { Rpc } from '../rpc/index.js'
 import { Backlogs, type QueuedEvent } from './backlogs/backlogs.js'
 import { UnresponsiveNodes } from './backlogs/unresponsive-nodes.js'
@@ -43,8 +42,6 @@ interface SenderParts extends MemberChoiceParts {
 const OVERDUE_MS = 1_000
 /** Approximate memory of a pending delivery and its `publish`, without the event's data. */
 const DELIVERY_BYTES = 6_144
-/** How often the first waiting event is offered to a node that has no memory for it. */
-const OFFER_MS = 100
 const UNANSWERED = 'it has not answered yet'
 /** The reason in the receipt and the fault for an event that could not be queued. */
 export const BACKLOG_FULL = 'OVERLOADED: the node is unresponsive or too slow, and the queue of its events is full'
@@ -55,8 +52,6 @@ export class Sender {
   readonly #unresponsive: UnresponsiveNodes
   /** The queued deliveries of one event to many nodes share one decoded copy while any of them is in flight. */
   readonly #restored = new WeakMap<StoredEvent, WeakRef<PublishedEvent>>()
-  /** For each node and group, the end of the line of events that wait for that node to have memory. */
-  readonly #lines = new Map<string, Promise<unknown>>()
 
   constructor(parts: SenderParts) {
     const { clock, memory } = parts
@@ -72,11 +67,19 @@ export class Sender {
     this.#unresponsive.close()
   }
 
-  /** Sends the event to one node. Never rejects, because other subscribers may have received the event. */
-  async send(builder: ReceiptBuilder, published: PublishedEvent, to: Target): Promise<void> {
-    const { node } = to
+  /**
+   * Sends the event to one node, or queues it if the node has given a `refusal` for lack of memory. Never rejects, because
+   * other subscribers may have received the event. An `await` on a path that queues the event would retain its data.
+   */
+  async send(builder: ReceiptBuilder, published: PublishedEvent, to: Target, refusal?: string): Promise<unknown> {
+    const { node, groups } = to
     try {
-      if (this.#mustQueue(node)) return await this.#enqueue(builder, published, to)
+      if (refusal !== undefined) return this.#enqueue(builder, published, to, refusal)
+      const expected = this.#expectedRefusal(published.event, to)
+      if (expected !== undefined && groups.length > 1)
+        return Promise.all(groups.map((group) => this.send(builder, published, { ...to, groups: [group] })))
+      if (expected !== undefined) return this.#settle(builder, published, to, expected)
+      if (this.#mustQueue(node)) return this.#enqueue(builder, published, to)
       const reply = deliver(this.#parts.rpc, published, to)
       const outcome = await this.#unresponsive.wait(node, reply, builder.dataBytes + DELIVERY_BYTES)
       if (outcome !== undefined) return this.#settle(builder, published, to, outcome)
@@ -88,12 +91,17 @@ export class Sender {
     } catch (error) {
       builder.unsent.push({ ...to, error })
     }
+    return undefined
   }
 
-  /** Returns the event as it was published, for a failover to `node`. */
-  #asPublished({ snapshot }: ReceiptBuilder, published: PublishedEvent, node: string): PublishedEvent {
-    const getsOriginal = this.#parts.isByReference && node === this.#parts.node
-    return snapshot === undefined || getsOriginal ? published : { ...published, data: snapshot() }
+  /** Returns the event as it was published, for a further attempt at `node`. */
+  #asPublished(published: PublishedEvent, node: string): PublishedEvent {
+    const { snapshot } = published
+    return snapshot === undefined || this.#getsOriginal(node) ? published : { ...published, data: snapshot() }
+  }
+
+  #getsOriginal(node: string): boolean {
+    return this.#parts.isByReference && node === this.#parts.node
   }
 
   /** Reports the deliveries that could not be sent as lost, when it is too late for `publish` to reject. */
@@ -107,24 +115,41 @@ export class Sender {
     }
   }
 
-  /** Events for this node itself are never queued, because with `local: 'reference'` their data need not be serializable. */
-  #mustQueue(node: string): boolean {
-    const isStalled = this.#unresponsive.has(node) || this.backlogs.isStalled(node)
-    if (!isStalled && !this.#unresponsive.isAtLimit(node) && !this.backlogs.mustKeepOrder(node)) return false
-    return node !== this.#parts.node && !this.#parts.isClosed()
+  /** An event must not overtake the events that wait for the memory of its subscriber. */
+  #expectedRefusal(event: string, to: Target): DeliveryOutcome | undefined {
+    const { memory, index } = this.#parts
+    if (this.#getsOriginal(to.node) && !memory.budget.admits(this.#unresponsive)) return notSent(to, BACKLOG_FULL)
+    if (this.backlogs.size === 0) return undefined
+    const why = to.groups.map((group) => this.backlogs.refusalOf(index.keyOf(event, group, to.node))).find(Boolean)
+    return why === undefined ? undefined : { ...notSent(to, why), isFull: true }
   }
 
-  /** If the node's queue is full, the event counts as refused there: it goes to another member of its group, or is lost. */
-  async #enqueue(builder: ReceiptBuilder, published: PublishedEvent, to: Target): Promise<void> {
-    const canFailOver = to.groups.every((group) =>
-      this.#untriedMembers(published.event, group, to).some((member) => !this.#unresponsive.has(member)),
-    )
-    const queued = { stored: this.#parts.store(published), to, queuedAt: this.#parts.clock.monotonicMs(), canFailOver }
-    if (!this.backlogs.tryAdd(queued, this.#unresponsive.has(to.node), this.#unresponsive.repliedAt(to.node)))
-      return this.#settle(builder, published, to, notSent(to, BACKLOG_FULL))
+  /** An event that is passed by reference is never queued, because its data need not be serializable. */
+  #mustQueue(node: string): boolean {
+    const isStalled = node !== this.#parts.node && (this.#unresponsive.has(node) || this.backlogs.isStalled(node))
+    if (!isStalled && !this.#unresponsive.isAtLimit(node) && !this.backlogs.mustKeepOrder(node)) return false
+    return !this.#getsOriginal(node) && !this.#parts.isClosed()
+  }
+
+  /** If the queue is full, the event counts as refused by its node: it goes to another member of its group, or is lost. */
+  #enqueue(builder: ReceiptBuilder, published: PublishedEvent, to: Target, refusal?: string): unknown {
+    const { clock, index, store } = this.#parts
+    const { event, timeout = DEFAULT_TIMEOUT_MS } = published
+    const { node, groups } = to
+    const isResponsive = (member: string): boolean => !this.#unresponsive.has(member)
+    const hasOthers = groups.every((group) => this.#untriedMembers(event, group, to).some(isResponsive))
+    const canFailOver = hasOthers && node !== this.#parts.node // A local queue empties within a few turns.
+    let queued: QueuedEvent = { stored: store(published), to, queuedAt: clock.monotonicMs(), canFailOver }
+    if (refusal !== undefined) {
+      // The members that have refused the event may have memory again by the time that this node fails.
+      const key = index.keyOf(event, groups[0] ?? NO_GROUP, node)
+      queued = { ...queued, to: { node, groups }, queuedAt: builder.deadlineAt - timeout, key, refusal }
+    }
+    if (!this.backlogs.tryAdd(queued, this.#unresponsive.has(node), this.#unresponsive.repliedAt(node)))
+      return this.#settle(builder, published, to, notSent(to, refusal ?? BACKLOG_FULL))
     const delivery = this.backlogs.waitFor(queued, builder.deadlineAt)
-    if (delivery === undefined) builder.missed.push(...unanswered(to))
-    else builder.waits.push(recordDelivery(builder, to, delivery))
+    if (delivery === undefined) return builder.missed.push(...unanswered(to))
+    return builder.waits.push(recordDelivery(builder, queued, delivery))
   }
 
   /** Returns the nodes to which the event can fail over for the group. */
@@ -134,22 +159,26 @@ export class Sender {
   }
 
   /** `publish` may have resolved already, so a failure is reported only as a lost event. */
-  async #sendQueued({ stored, to, queuedAt }: QueuedEvent, isEvicted: boolean): Promise<DeliveryOutcome | undefined> {
-    const { rpc, clock } = this.#parts
+  async #sendQueued(queued: QueuedEvent, isEvicted: boolean): Promise<DeliveryOutcome | undefined> {
+    const { rpc, clock, isClosed } = this.#parts
+    const { stored, to, queuedAt, refusal } = queued
     const { event, timeout = DEFAULT_TIMEOUT_MS } = stored
     const builder = new ReceiptBuilder()
+    builder.deadlineAt = queuedAt + timeout
     try {
-      const published = this.#restore(stored, to)
-      const leftMs = queuedAt + timeout - clock.monotonicMs()
-      let outcome = notSent(to, `DEADLINE_EXCEEDED: the node did not accept the event within ${timeout} ms`)
-      if (isEvicted) outcome = notSent(to, BACKLOG_FULL)
-      else if (leftMs > 0) {
+      const leftMs = isEvicted ? 0 : builder.deadlineAt - clock.monotonicMs()
+      const needsData = leftMs > 0 || to.groups.some((group) => group !== NO_GROUP)
+      const published = needsData ? this.#restore(stored, to) : { ...stored, data: undefined }
+      const why = isEvicted ? BACKLOG_FULL : `DEADLINE_EXCEEDED: the node did not accept the event within ${timeout} ms`
+      let outcome = notSent(to, refusal ?? why)
+      if (leftMs > 0) {
         const reply = deliver(rpc, { ...published, timeout: Math.min(leftMs, timeout) }, to)
         outcome = (await this.#unresponsive.wait(to.node, reply)) ?? (await reply)
       }
+      if (outcome.isFull === true && refusal !== undefined && !isClosed()) return outcome
       builder.isOverdue = clock.monotonicMs() - queuedAt >= OVERDUE_MS
       void this.#settle(builder, published, to, outcome).then(() => this.reportUnsent(builder, event))
-      return outcome
+      return { ...outcome, isFull: false }
     } catch (error) {
       builder.unsent.push({ ...to, error })
       this.reportUnsent(builder, event)
@@ -166,51 +195,13 @@ export class Sender {
     return published
   }
 
-  /** A queued event has no deadline here, because its `publish` does not wait for it. */
-  #mayWaitForMemory({ deadlineAt }: ReceiptBuilder, node: string): boolean {
-    return Number.isFinite(deadlineAt) && this.#parts.memory.budget.admits(`the events that wait for '${node}'`)
-  }
-
-  /** Lets `publish` wait, up to its timeout, for a node whose handlers hold too much memory. */
-  async #sendWhenRoom(
-    builder: ReceiptBuilder,
-    published: PublishedEvent,
-    to: Target,
-    refusal: DeliveryOutcome,
-  ): Promise<void> {
-    const { rpc, clock, memory, isClosed, store } = this.#parts
-    const [key, account] = [`${to.node} ${to.groups}`, `the events that wait for '${to.node}'`]
-    const stored = store(published)
-    const release = memory.budget.hold(account, [published.data, stored.bytes])
-    memory.budget.charge(account, DELIVERY_BYTES)
-    const leftMs = (): number => Math.ceil(builder.deadlineAt - clock.monotonicMs())
-    const previous = this.#lines.get(key)
-    const offer = async (): Promise<DeliveryOutcome> => {
-      let outcome: DeliveryOutcome = { ...refusal, refused: to.groups }
-      if (previous !== undefined) await within(previous, leftMs(), clock)
-      for (let pauses = previous === undefined; outcome.isFull && leftMs() > OFFER_MS && !isClosed(); pauses = true) {
-        if (pauses) await new Promise<void>((resolve) => void clock.setTimeout(resolve, OFFER_MS))
-        outcome = await deliver(rpc, { ...this.#restore(stored, to), timeout: Math.max(1, leftMs()) }, to)
-      }
-      return outcome
-    }
-    const offered = offer()
-    const ended = offered.catch(() => {})
-    this.#lines.set(key, ended)
-    await ended
-    if (this.#lines.get(key) === ended) this.#lines.delete(key)
-    release()
-    memory.budget.charge(account, -DELIVERY_BYTES)
-    await this.#settle(builder, published, to, { ...(await offered), isFull: false })
-  }
-
   /** Records a node's outcome in the receipt, and fails over to another member for each group that refused. */
   async #settle(
     builder: ReceiptBuilder,
     published: PublishedEvent,
     to: Target,
     outcome: DeliveryOutcome,
-  ): Promise<void> {
+  ): Promise<unknown> {
     const { node, groups, refusedBy = [] } = to
     const { accepted, refused, failed, reason: why, code } = outcome
     const hasCallFailed = code !== undefined && code !== 'DEADLINE_EXCEEDED'
@@ -237,25 +228,27 @@ export class Sender {
     if (isUnheard && builder.isOverdue) miss(NO_GROUP)
     if (refused.length === 0) return
     const tried = [...refusedBy, node]
+    const { clock, isClosed } = this.#parts
+    const mayWait = outcome.isFull === true && clock.monotonicMs() < builder.deadlineAt && !isClosed()
     const failovers = refused.map((group) => {
       const next = chooseMember(this.#parts, this.#untriedMembers(event, group, to), published.localFirst)
-      if (next === undefined && outcome.isFull === true && this.#mayWaitForMemory(builder, node))
-        return this.#sendWhenRoom(builder, published, { ...to, groups: [group] }, outcome)
+      if (next === undefined && mayWait)
+        return this.send(builder, this.#asPublished(published, node), { ...to, groups: [group] }, why)
       if (next === undefined) return miss(group)
       const target = { node: next, groups: [group], refusedBy: tried }
-      return this.send(builder, this.#asPublished(builder, published, next), target)
+      return this.send(builder, this.#asPublished(published, next), target)
     })
-    await Promise.all(failovers)
+    return Promise.all(failovers)
   }
 }
 
 /** Records a queued delivery for which `publish` waits. `#sendQueued` fails it over and reports its loss. */
 async function recordDelivery(
   builder: ReceiptBuilder,
-  to: Target,
+  { to, refusal = UNANSWERED }: QueuedEvent,
   delivery: Promise<DeliveryOutcome | undefined>,
 ): Promise<void> {
-  const { accepted, refused, failed, reason: why } = (await delivery) ?? notSent(to, UNANSWERED)
+  const { accepted, refused, failed, reason: why } = (await delivery) ?? notSent(to, refusal)
   const missed = [...refused, ...failed]
   const groups = to.groups.filter((group) => !missed.includes(group))
   builder.accept(accepted, groups)

@@ -3,7 +3,6 @@
  * command. It extends Socket.IO's in-memory adapter, because Socket.IO's cluster adapter cannot stop waiting for the
  * acknowledgements of a server that has died.
  */
-
 import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter'
 import { ChurnSet } from '../base/churn-map.js'
 import { asError, invalidInput } from '../base/errors.js'
@@ -99,12 +98,8 @@ class ShoalAdapter extends Adapter {
   constructor(nsp: unknown, node: ShoalNode, servers: Servers) {
     super(nsp)
     const recovery = this.nsp.server.opts?.connectionStateRecovery
-    if (recovery)
-      this.#sessions = new Sessions(
-        recovery.maxDisconnectionDuration,
-        Math.random().toString(36).slice(2),
-        budgetOf(node),
-      )
+    const storeId = Math.random().toString(36).slice(2)
+    if (recovery) this.#sessions = new Sessions(recovery.maxDisconnectionDuration, storeId, budgetOf(node))
     // The budget outlives the node, so the log must leave it when either the adapter or the node closes.
     if (recovery) void node.clock.sleep(Infinity, { signal: this.#closed.signal }).then(() => this.#sessions?.close())
     // Every server has the main namespace, so its adapter releases the clients of all namespaces.
@@ -121,6 +116,7 @@ class ShoalAdapter extends Adapter {
     this.#node.off('shutdown', this.#handleShutdown)
     for (const end of this.#waits) end()
     this.#closed.abort()
+    this.#sessions?.close()
     return this.#servers.remove(this.nsp.name, this.#adapterId)
   }
 

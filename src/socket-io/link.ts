@@ -24,7 +24,7 @@ export class Link {
   /** The number of messages that were written to a stream. `received` counts those that arrived from the other end. */
   sent: number
   received: number
-  readonly #buffer: string[] = []
+  readonly #buffer: { readonly text: string; readonly release: () => void }[] = []
   /** The sequence number of the first buffered message. */
   #first: number
   /** The estimated memory of the unacknowledged messages. */
@@ -32,6 +32,7 @@ export class Link {
   #progress = { first: 0, at: 0 }
   #unackedBytes = 0
   #stream = new AbortController()
+  #isClosed = false
   #wake = (): void => {}
 
   constructor(sent = 0, received = 0) {
@@ -51,10 +52,27 @@ export class Link {
     return now - this.#progress.at > STALLED_MS
   }
 
-  send(text: string): void {
-    this.#buffer.push(text)
+  /** The link calls `release` when it discards the message. */
+  send(text: string, release: () => void): void {
+    this.#buffer.push({ text, release })
     this.bufferBytes += estimateBytes([text])
+    if (this.#isClosed) this.#discard(1)
     this.#wake()
+  }
+
+  /** Ends the current stream, and discards all buffered and later messages. */
+  close(): void {
+    this.#isClosed = true
+    this.#discard(this.#buffer.length)
+    this.restart()
+  }
+
+  #discard(count: number): void {
+    for (const { text, release } of this.#buffer.splice(0, count)) {
+      this.#first++
+      this.bufferBytes -= estimateBytes([text])
+      release()
+    }
   }
 
   /** Ends the current stream, and returns the signal for the next stream. */
@@ -73,12 +91,13 @@ export class Link {
     for (let next = 0; ; ) {
       const first = Math.max(next, this.#first)
       let end = first - this.#first
-      for (let bytes = 0; end < this.#buffer.length && bytes < FRAME_BYTES; ) bytes += this.#buffer[end++]?.length ?? 0
+      for (let bytes = 0; end < this.#buffer.length && bytes < FRAME_BYTES; )
+        bytes += this.#buffer[end++]?.text.length ?? 0
       next = this.#first + end
       if (next > first || this.#unackedBytes >= FRAME_BYTES) {
         this.sent = Math.max(this.sent, next)
         this.#unackedBytes = 0
-        yield [this.received, first, this.#buffer.slice(first - this.#first, end)]
+        yield [this.received, first, this.#buffer.slice(first - this.#first, end).map(({ text }) => text)]
       } else if (signal.aborted) return
       else await new Promise<void>((resolve) => (this.#wake = resolve))
     }
@@ -92,9 +111,7 @@ export class Link {
     const [received, first, texts] = Array.isArray(frame) ? frame : []
     if (![received, first].every(Number.isSafeInteger) || !Array.isArray(texts)) return undefined
     if (!texts.every((text) => typeof text === 'string')) return undefined
-    const acked = this.#buffer.splice(0, Math.min(received, this.sent) - this.#first)
-    this.#first += acked.length
-    this.bufferBytes -= estimateBytes(acked)
+    this.#discard(Math.min(received, this.sent) - this.#first)
     const fresh = texts.slice(Math.max(0, this.received - first))
     this.received = Math.max(this.received, first + texts.length)
     this.#unackedBytes += estimateBytes(texts)

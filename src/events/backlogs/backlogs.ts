@@ -7,8 +7,11 @@
  * All queues share one limit, and an event that waits for several nodes is stored once. At the limit, the longest queue
  * gives way, so a stalled node cannot take the share of a node that is only a little behind. A node that is making
  * progress does not give way. Its events use a reserve, and `publish` waits for them (`backpressure.ts`).
+ *
+ * A subscriber that has no memory for an event gets a queue of its own, so that the other subscribers of its node do not
+ * wait. That queue sends one window at a time. After a refusal it pauses, and then offers a single event.
  */
-import type { Clock } from '../../base/clock.js'
+import type { Clock, Timer } from '../../base/clock.js'
 import { addCount } from '../../base/counters.js'
 import type { Deadlines } from '../../base/deadlines.js'
 import { LinkedList } from '../../base/linked-list.js'
@@ -29,6 +32,7 @@ const ENTRY_BYTES = 256
 const CALL_OVERHEAD_BYTES = 4_096
 /** Approximate memory of a call of `publish` that waits for a queued event. */
 const WAIT_BYTES = 4_096
+const PAUSE_MS = 100
 
 export interface QueuedEvent {
   /** The queues of all nodes share this object. */
@@ -37,17 +41,27 @@ export interface QueuedEvent {
   readonly queuedAt: number
   /** Whether each of the groups has another member that is responsive, so that a full queue does not lose the event. */
   readonly canFailOver?: boolean
+  /** The key of the subscriber's own queue, and why the subscriber has no memory. Any other key is a node's name. */
+  readonly key?: string
+  readonly refusal?: string
 }
 
 /**
  * Sends a queued event, or only fails it over if it was evicted. Resolves when its call has ended, with `undefined` if the
- * event could not be sent. Never rejects.
+ * event could not be sent, and with `isFull` if it must stay in its queue. Never rejects.
  */
 type SendQueued = (event: QueuedEvent, isEvicted: boolean) => Promise<DeliveryOutcome | undefined>
 
 interface Backlog {
+  readonly key: string
+  readonly refusal: string | undefined
+  /** The events of the current window that must return to the queue. */
+  readonly refused: QueuedEvent[]
+  pause?: Timer | undefined
   readonly queue: LinkedList<QueuedEvent>
   readonly backpressure: Backpressure<QueuedEvent>
+  /** The number of queued events by name. */
+  readonly names: Map<string, number>
   queuedBytes: number
   inFlight: number
   inFlightBytes: number
@@ -63,7 +77,7 @@ export class Backlogs {
   readonly #send: SendQueued
   /** Calls to a dead node fail at once, and a full queue of them would block the event loop. */
   readonly #batcher: TaskBatcher
-  readonly #byNode = new Map<string, Backlog>()
+  readonly #byKey = new Map<string, Backlog>()
   /** The backlogs whose node answered the call that ended last. */
   readonly #answering = new Set<Backlog>()
   readonly #memory: EventMemory
@@ -87,18 +101,22 @@ export class Backlogs {
   /** The number of events in all queues and windows. */
   get size(): number {
     let size = 0
-    for (const node of this.#byNode.keys()) size += this.eventsOf(node)
+    for (const node of this.#byKey.keys()) size += this.eventsOf(node)
     return size
   }
 
   eventsOf(node: string): number {
-    const backlog = this.#byNode.get(node)
+    const backlog = this.#byKey.get(node)
     return backlog === undefined ? 0 : backlog.queue.size + backlog.inFlight
+  }
+
+  refusalOf(key: string): string | undefined {
+    return this.#byKey.get(key)?.refusal
   }
 
   /** Whether events are queued for this node and it has not started to answer again. */
   isStalled(node: string): boolean {
-    const backlog = this.#byNode.get(node)
+    const backlog = this.#byKey.get(node)
     return backlog !== undefined && backlog.queue.size > 0 && !this.#answering.has(backlog)
   }
 
@@ -107,29 +125,32 @@ export class Backlogs {
    * the event overtakes them than that it is lost.
    */
   mustKeepOrder(node: string): boolean {
-    const backlog = this.#byNode.get(node)
+    const backlog = this.#byKey.get(node)
     if (backlog === undefined || backlog.backpressure.waiting === 0) return false
     return this.#hasReserve() && !this.#lacksMemoryToWait(backlog)
   }
 
   /** Called when the node has replied to a delivery, whether or not that event was queued. */
   handleReply(node: string): void {
-    this.#byNode.get(node)?.backpressure.handleReply()
+    this.#byKey.get(node)?.backpressure.handleReply()
   }
 
   *queued(): Generator<QueuedEvent> {
-    for (const { queue } of this.#byNode.values()) for (const { value } of queue) yield value
+    for (const { queue, refused } of this.#byKey.values()) {
+      yield* refused
+      for (const { value } of queue) yield value
+    }
   }
 
   /** Queues an event, or returns false if the queue of its node is full. `repliedAt` is the node's last reply. */
   tryAdd(event: QueuedEvent, isUnresponsive: boolean, repliedAt?: number): boolean {
-    const backlog = this.#byNode.get(event.to.node) ?? this.#emptyBacklog()
+    const backlog = this.#byKey.get(event.key ?? event.to.node) ?? this.#emptyBacklog(event)
     if (isUnresponsive && !backlog.wasUnresponsive) backlog.backpressure.handleUnresponsive(repliedAt)
     backlog.wasUnresponsive ||= isUnresponsive
     const isAtNodeLimit = backlog.wasUnresponsive && backlog.queuedBytes + queuedSizeOf(event) > BACKLOG_BYTES_MAX
     if ((isAtNodeLimit || this.#isTooLongForMemory(backlog)) && !isWorthWaiting(backlog, event)) return false
     if (!this.#makeRoom(backlog, event) || this.#lacksMemoryToWait(backlog)) return false
-    this.#byNode.set(event.to.node, backlog)
+    this.#byKey.set(backlog.key, backlog)
     backlog.queue.add(event)
     this.#account(backlog, event, 1)
     this.#fillWindow(backlog)
@@ -141,7 +162,7 @@ export class Backlogs {
    * resolves with `undefined` if it ends before the delivery does.
    */
   waitFor(event: QueuedEvent, deadlineAt: number): Promise<DeliveryOutcome | undefined> | undefined {
-    const backlog = this.#byNode.get(event.to.node)
+    const backlog = this.#byKey.get(event.key ?? event.to.node)
     if (backlog === undefined || !isWorthWaiting(backlog, event)) return undefined
     const { backpressure } = backlog
     // A late node may be only slow, so `publish` waits. If the node stops replying, the excess is given up.
@@ -153,12 +174,12 @@ export class Backlogs {
     }
     const usesReserve = this.#totalBytes - queuedSizeOf(event) > this.#memory.budget.ceiling('queuedEvents')
     const mustWait = usesReserve || backpressure.waiting > 0 || this.#isTooLongForMemory(backlog)
-    return mustWait ? backpressure.wait(event, deadlineAt) : undefined
+    return mustWait || event.refusal !== undefined ? backpressure.wait(event, deadlineAt) : undefined
   }
 
   /** Resolves when all events have been sent and their calls have ended, or after `ms`. */
   async drain(ms: number): Promise<void> {
-    if (this.#byNode.size === 0) return
+    if (this.#byKey.size === 0) return
     const empty = new Promise<void>((resolve) => {
       this.#onEmpty = resolve
     })
@@ -168,12 +189,14 @@ export class Backlogs {
   /** Empties all queues, ends all waits, and returns the events that were not sent. */
   close(): QueuedEvent[] {
     const unsent = [...this.queued()]
-    for (const backlog of this.#byNode.values()) {
+    for (const backlog of this.#byKey.values()) {
       while (backlog.queue.size > 0) this.#takeFirst(backlog)
+      backlog.refused.length = 0
+      this.#clock.clearTimer(backlog.pause)
       backlog.backpressure.stop()
     }
     this.#deadlines.close()
-    this.#byNode.clear()
+    this.#byKey.clear()
     this.#onEmpty()
     return unsent
   }
@@ -198,11 +221,14 @@ export class Backlogs {
     return reserveBytes > LOW_MEMORY_BYTES && backlog.backpressure.waiting > 0 && this.#isTooLongForMemory(backlog)
   }
 
-  #emptyBacklog(): Backlog {
-    const backpressure = new Backpressure<QueuedEvent>(this.#clock.monotonicMs, this.#deadlines)
+  #emptyBacklog(event: QueuedEvent): Backlog {
     return {
+      key: event.key ?? event.to.node,
+      refusal: event.refusal,
+      refused: [],
       queue: new LinkedList(),
-      backpressure,
+      backpressure: new Backpressure(this.#clock.monotonicMs, this.#deadlines),
+      names: new Map(),
       queuedBytes: 0,
       inFlight: 0,
       inFlightBytes: 0,
@@ -215,9 +241,12 @@ export class Backlogs {
   #makeRoom(backlog: Backlog, event: QueuedEvent): boolean {
     while (this.#totalBytes > this.#memory.budget.ceiling('queuedEvents')) {
       let longest = backlog
-      for (const other of this.#byNode.values()) if (other.queuedBytes > longest.queuedBytes) longest = other
-      // Queues of about the same length do not evict each other's events.
-      const evicted = longest.queuedBytes > 2 * backlog.queuedBytes ? longest.queue.first?.value : undefined
+      for (const other of this.#byKey.values()) if (other.queuedBytes > longest.queuedBytes) longest = other
+      // Queues of about the same length do not evict each other's events. Within a queue, the same holds for names.
+      const first = longest.queue.first?.value
+      const [firstCount = 0, ownCount = 1] = [first, event].map((each) => backlog.names.get(each?.stored.event ?? ''))
+      const isBehindFlood = longest === backlog && event.canFailOver !== true && firstCount > 2 * ownCount
+      const evicted = isBehindFlood || longest.queuedBytes > 2 * backlog.queuedBytes ? first : undefined
       if (evicted === undefined) return isWorthWaiting(backlog, event) && this.#hasReserve()
       if (isWorthWaiting(longest, evicted) && this.#hasReserve()) break
       this.#evictFirst(longest)
@@ -237,7 +266,7 @@ export class Backlogs {
   #hasReserve(): boolean {
     const { budget } = this.#memory
     let overheadBytes = this.#queueCounts.size * QUEUED_OVERHEAD_BYTES
-    for (const { queue, backpressure } of this.#byNode.values())
+    for (const { queue, backpressure } of this.#byKey.values())
       overheadBytes += queue.size * ENTRY_BYTES + backpressure.waiting * WAIT_BYTES
     return (
       this.#totalBytes <= budget.ceiling('queuedEventsWithWaits') &&
@@ -257,16 +286,18 @@ export class Backlogs {
   #account(backlog: Backlog, event: QueuedEvent, change: 1 | -1): void {
     const count = addCount(this.#queueCounts, event.stored, change)
     const isOnlyEntry = count === (change === 1 ? 1 : 0)
+    addCount(backlog.names, event.stored.event, change)
     backlog.queuedBytes += change * queuedSizeOf(event)
     if (isOnlyEntry) this.#memory.budget.charge(this, change * QUEUED_OVERHEAD_BYTES, change * event.stored.size)
     else this.#memory.budget.charge(this, change * ENTRY_BYTES)
   }
 
-  #fillWindow(backlog: Backlog): void {
+  #fillWindow(backlog: Backlog, bytesMax = WINDOW_BYTES_MAX): void {
+    if (backlog.refusal !== undefined && (backlog.inFlight > 0 || backlog.pause !== undefined)) return
     // Stalled nodes must not shrink the window of a node that answers.
-    const nodes = this.#answering.has(backlog) ? this.#answering.size : this.#byNode.size
+    const nodes = this.#answering.has(backlog) ? this.#answering.size : this.#byKey.size
     const share = this.#memory.budget.ceiling('queuedEventsInFlight') / nodes
-    while (backlog.inFlightBytes < Math.min(WINDOW_BYTES_MAX, share)) {
+    while (backlog.inFlightBytes < Math.min(bytesMax, share)) {
       const event = this.#takeFirst(backlog)
       if (event === undefined) return
       backlog.inFlight++
@@ -277,17 +308,34 @@ export class Backlogs {
 
   async #run(backlog: Backlog, event: QueuedEvent): Promise<void> {
     const outcome = await this.#send(event, false)
-    backlog.backpressure.endWait(event, outcome)
+    if (outcome?.hasReplied === true) backlog.backpressure.handleReply()
+    if (outcome?.isFull === true) backlog.refused.push(event)
+    else backlog.backpressure.endWait(event, outcome)
     if (outcome?.hasReplied === true) this.#answering.add(backlog)
     else this.#answering.delete(backlog)
     backlog.inFlight--
     backlog.inFlightBytes -= inFlightSizeOf(event)
-    this.#fillWindow(backlog)
+    if (backlog.refused.length === 0) this.#advance(backlog)
+    else if (backlog.inFlight === 0) this.#pause(backlog)
+  }
+
+  #pause(backlog: Backlog): void {
+    for (const event of backlog.refused.splice(0).reverse()) {
+      backlog.queue.addFirst(event)
+      this.#account(backlog, event, 1)
+    }
+    backlog.pause = this.#clock.setTimeout(() => this.#advance(backlog, 1), PAUSE_MS)
+  }
+
+  /** Sends the next events, or deletes the queue if it has none. */
+  #advance(backlog: Backlog, bytesMax?: number): void {
+    backlog.pause = undefined
+    this.#fillWindow(backlog, bytesMax)
     if (backlog.inFlightBytes > 0) return
     backlog.backpressure.stop()
-    this.#byNode.delete(event.to.node)
+    this.#byKey.delete(backlog.key)
     this.#answering.delete(backlog)
-    if (this.#byNode.size === 0) this.#onEmpty()
+    if (this.#byKey.size === 0) this.#onEmpty()
   }
 }
 

@@ -41,7 +41,8 @@ export class UnresponsiveNodes {
   isAtLimit(node: string): boolean {
     const { budget, isLow } = this.#memory
     const totalBytes = budget.heldBy(this)
-    if (totalBytes <= budget.ceiling('pendingEvents') && !(totalBytes > LOW_MEMORY_BYTES && isLow())) return false
+    const hasRoom = totalBytes <= budget.ceiling('pendingEvents') && budget.used < 1
+    if (hasRoom && !(totalBytes > LOW_MEMORY_BYTES && isLow())) return false
     return (this.#pendingBytes.get(node) ?? 0) > budget.ceiling('pendingEventsOfNode')
   }
 

@@ -1,6 +1,7 @@
 /** Reports the held events that this node gives up: each one to the dead-letter hooks, and all of them as a fault. */
 import { inIsolatedContext } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
+import { Deadlines } from '../../base/deadlines.js'
 import { asError, RpcError, type ShoalError } from '../../base/errors.js'
 import { createFault, FaultLimiter } from '../../base/faults.js'
 import type { MemoryBudget } from '../../base/memory-budget.js'
@@ -38,7 +39,14 @@ export interface DeadLetter {
 /** A function that stores or logs a dead letter. See `ShoalNode.onDeadLetter`. */
 export type DeadLetterHook = (letter: DeadLetter) => unknown
 
+/** A registration of a hook. Its letters take turns in lanes, and each promise resolves when its lane is free. */
+interface Registration {
+  readonly hook: DeadLetterHook
+  readonly lanes: Promise<void>[]
+}
+
 interface DeadLettersParts {
+  readonly node: string
   readonly budget: MemoryBudget
   readonly clock: Clock
   readonly codec: PayloadCodec
@@ -48,17 +56,21 @@ interface DeadLettersParts {
 
 /** How long `close` waits for running hooks. */
 const CLOSE_WAIT_MS = 5_000
+/** More calls of one hook at a time could overrun a database pool. A call that hangs frees its lane after `ms`. */
+const LANES = { count: 100, ms: 10_000 }
 
 export class DeadLetters {
   readonly #parts: DeadLettersParts
-  /** Each hook is wrapped in an object, so that two registrations of one function can be removed separately. */
-  readonly #hooks = new Set<{ readonly hook: DeadLetterHook }>()
-  #running = 0
+  readonly #hooks = new Set<Registration>()
+  /** For each letter that waits for a hook or is being stored, the function that releases its memory. */
+  readonly #unfinished = new Set<{ release?: () => void }>()
+  readonly #deadlines: Deadlines
   #onIdle = (): void => {}
   readonly #limiter = new FaultLimiter(() => this.#parts.clock.monotonicMs())
 
   constructor(parts: DeadLettersParts) {
     this.#parts = parts
+    this.#deadlines = new Deadlines(parts.clock.monotonicMs, parts.clock)
   }
 
   get hasHooks(): boolean {
@@ -67,7 +79,7 @@ export class DeadLetters {
 
   /** Returns a function that removes the hook. */
   addHook(hook: DeadLetterHook): () => void {
-    const entry = { hook }
+    const entry = { hook, lanes: [] }
     this.#hooks.add(entry)
     return () => void this.#hooks.delete(entry)
   }
@@ -78,53 +90,66 @@ export class DeadLetters {
     if (first === undefined) return
     const key = reason === 'closed' ? reason : `given-up ${first.group}`
     this.#parts.drops.record(key, events.length, faultMessage(first, events.length, reason, detail), 'given-up')
-    for (const held of events) for (const { hook } of this.#hooks) this.#run(hook, held, reason, detail)
+    for (const held of events) for (const hook of this.#hooks) this.#run(hook, held, reason, detail)
   }
 
   /** Throws OVERLOADED while the unstored letters of a group fill the memory, because more events would add to them. */
   assertMemory(event: string, groups: readonly string[]): void {
-    const { budget } = this.#parts
-    const full = this.#running === 0 ? undefined : groups.map(accountOf).find((account) => !budget.admits(account))
+    if (this.#unfinished.size === 0) return
+    const { budget, node } = this.#parts
+    const full = groups.map((group) => accountOf(node, group)).find((account) => !budget.admits(account))
     if (full === undefined) return
     const message = `'${event}' was not published: an onDeadLetter hook is too slow, so ${budget.describe(full)}`
     throw new RpcError('OVERLOADED', message, { executed: 'no' })
   }
 
-  /** Waits for the running hooks. Returns `undefined` if there are none. */
+  /** Starts all waiting letters, and waits for the hooks. Returns `undefined` if there are no letters. */
   close(): Promise<void> | undefined {
-    if (this.#running === 0) return undefined
+    this.#deadlines.close()
+    if (this.#unfinished.size === 0) return undefined
     const idle = new Promise<void>((resolve) => {
       this.#onIdle = resolve
     })
     return within(idle, CLOSE_WAIT_MS, this.#parts.clock).then(() => {
-      if (this.#running === 0) return
-      const problem = `${this.#running} calls of an onDeadLetter hook were still running ${CLOSE_WAIT_MS} ms after the node began to close`
+      if (this.#unfinished.size === 0) return
+      for (const letter of this.#unfinished) letter.release?.()
+      const problem = `${this.#unfinished.size} calls of an onDeadLetter hook were still running ${CLOSE_WAIT_MS} ms after the node began to close`
+      this.#unfinished.clear()
       this.#parts.onFault(createFault('HOOK_FAILED', 'dead-letter-timeout', problem))
     })
   }
 
-  #run(hook: DeadLetterHook, held: HeldEntry, reason: GiveUpReason, message: string): void {
-    const { budget, codec } = this.#parts
+  #run({ hook, lanes }: Registration, held: HeldEntry, reason: GiveUpReason, message: string): void {
+    const { budget, codec, clock, node } = this.#parts
     const { group, failures: attempts } = held
     const { id, event, headers } = held.stored
-    let bytes: Uint8Array | undefined = held.stored.bytes
-    let release: (() => void) | undefined
-    const start = (): unknown => {
-      const data = decodeDataLeniently(codec, bytes as Uint8Array)
+    const memory: { release?: () => void } = {}
+    this.#unfinished.add(memory)
+    // The hook and the codec's types may publish, so they must not run while the queues are being changed.
+    const decoded = Promise.resolve(held.stored.bytes).then((bytes) => {
+      const data = decodeDataLeniently(codec, bytes)
       const letter = { id, event, group, data, headers: { ...headers }, attempts, reason, message }
-      bytes = undefined // A slow hook must not keep the encoded copy too.
-      release = budget.hold(accountOf(group), letter)
-      return inIsolatedContext(() => hook(letter))
-    }
-    this.#running++
-    // The hook may publish, so it must not run while the queues are being changed.
-    void Promise.resolve()
-      .then(start)
-      .catch((cause: unknown) => this.#reportFailure(event, id, cause))
-      .then(() => {
-        release?.()
-        if (--this.#running === 0) this.#onIdle()
-      })
+      memory.release = budget.hold(accountOf(node, group), letter)
+      return letter
+    })
+    const previous = lanes.length < LANES.count ? undefined : lanes.shift()
+    const turn = new Promise<void>((free) => {
+      const slot = { deadlineAt: 0, expire: free, close: free }
+      void Promise.all([decoded, previous])
+        .then(([letter]) => {
+          slot.deadlineAt = clock.monotonicMs() + LANES.ms
+          this.#deadlines.add(slot)
+          return inIsolatedContext(() => hook(letter))
+        })
+        .catch((cause: unknown) => this.#reportFailure(event, id, cause))
+        .then(() => {
+          this.#deadlines.remove(slot)
+          free()
+          if (this.#unfinished.delete(memory)) memory.release?.()
+          if (this.#unfinished.size === 0) this.#onIdle()
+        })
+    })
+    lanes.push(turn)
   }
 
   #reportFailure(event: string, id: string, cause: unknown): void {
@@ -134,8 +159,8 @@ export class DeadLetters {
   }
 }
 
-function accountOf(group: string): string {
-  return `the dead letters of the group '${group}'`
+function accountOf(node: string, group: string): string {
+  return `the dead letters of the group '${group}' on '${node}'`
 }
 
 function faultMessage({ stored, group }: HeldEntry, count: number, reason: GiveUpReason, detail: string): string {

@@ -11,7 +11,8 @@
  *
  * Events wait in one queue per event name and group. The concurrency of a queue adapts like TCP slow start: each
  * finished delivery starts two more, or only one once the members have refused an event. A timer retries the queues
- * every second, and a queue also asks busy members for its turn (`turn-requests.ts`).
+ * every second, and a queue also asks busy members for its turn (`turn-requests.ts`). The queues of one busy
+ * subscription take turns (`busy-queues.ts`).
  *
  * A refused event returns to the front of its queue. An event that `authorize` keeps denying moves to a second queue
  * instead, which is retried and expires like the main queue.
@@ -27,6 +28,7 @@ import { within } from '../../base/promises.js'
 import { backoffMs, type Random } from '../../base/random.js'
 import type { DeliveryOutcome, StoredEvent } from '../delivery.js'
 import { EMPTY_GROUP_RETENTION_MS } from '../subscriptions/subscription-index.js'
+import { BusyQueues } from './busy-queues.js'
 import type { HeldBudget } from './held-budget.js'
 import type { TurnRequests } from './turn-requests.js'
 
@@ -66,6 +68,8 @@ interface HeldEventsParts {
   readonly choose: (held: HeldEntry, refusedBy: readonly string[]) => string | undefined
   /** Returns a key for each member of the group. A node that subscribes again gets a new key. */
   readonly membersOf: (event: string, group: string) => readonly string[]
+  /** Returns the same key for the queues whose events match the same subscriptions. */
+  readonly subscriptionOf: (queue: { readonly event: string; readonly group: string }) => string
   /** Returns the `retries` that the event's group currently announces. */
   readonly retriesOf: (held: HeldEntry) => number
   /** Whether the node has withdrawn all of its subscriptions, as it does at the start of a graceful shutdown. */
@@ -159,6 +163,7 @@ export class HeldEvents {
   readonly #parts: HeldEventsParts
   readonly #all = new ChurnSet<HeldEntry>()
   readonly #queues = new Map<string, GroupQueue>()
+  readonly #busy: BusyQueues<GroupQueue>
   readonly #backoffs = new Map<HeldEntry, { readonly timer: Timer; readonly endsAt: number }>()
   readonly budget: HeldBudget
   readonly #faults: FaultLimiter
@@ -172,6 +177,7 @@ export class HeldEvents {
   constructor(parts: HeldEventsParts) {
     this.#parts = parts
     this.budget = parts.budget
+    this.#busy = new BusyQueues<GroupQueue>(parts.subscriptionOf)
     this.#faults = new FaultLimiter(parts.clock.monotonicMs)
   }
 
@@ -301,10 +307,11 @@ export class HeldEvents {
       if (outcome.failed.length === 0) queue.recent.handled++
       if (this.#all.has(held)) this.#conclude(held, outcome)
       // Double the concurrency with each round trip until the members are at their concurrency limit.
-      this.#dispatchNext(queue, queue.isSaturated ? 1 : 2)
+      for (let count = queue.isSaturated ? 1 : 2; count > 0; count--) this.#dispatchNext(this.#busy.next(queue), 1)
     } else if (this.#all.has(held)) {
       queue.isSaturated = true
       held.position = queue.waiting.addFirst(held)
+      if (busyNodes.length > 0) this.#busy.add(queue)
       for (const node of busyNodes)
         this.#parts.turns.request(queue, node, held.stored.headers, () => this.#takeTurn(queue, node))
     }
@@ -378,7 +385,7 @@ export class HeldEvents {
   /** Uses the concurrency slot that `node` has reserved for this queue. Returns false if there is no event for it. */
   #takeTurn(queue: GroupQueue, node: string): boolean {
     if (this.#dispatchNext(queue, 1, node) === 0) return false
-    this.#dispatchNext(queue, 1) // If this event is refused, the queue asks for its next turn.
+    this.#dispatchNext(this.#busy.next(queue), 1) // If this event is refused, its queue asks for its next turn.
     if (queue.waiting.size === 0) this.#parts.turns.release(queue)
     return true
   }
@@ -451,10 +458,11 @@ export class HeldEvents {
       this.#tick = undefined
       // Time in which this process was stalled does not count, because no reply could be received then.
       const stalledMs = Math.max(0, clock.monotonicMs() - dueAt)
+      const skipped = this.#busy.handleTick()
       for (const queue of [...this.#queues.values()]) {
         queue.lastSeenAt += stalledMs
         queue.setAsideCount = 0
-        if (queue.waiting.size > 0 || queue.inFlight > 0) this.#retryQueue(queue)
+        if (queue.waiting.size > 0 || queue.inFlight > 0) this.#retryQueue(queue, skipped.has(queue))
         else {
           // The queue exists only to remember a denial. Its next event gets the full retention time.
           queue.lastSeenAt = clock.monotonicMs()
@@ -465,17 +473,18 @@ export class HeldEvents {
     }, TICK_MS)
   }
 
-  #retryQueue(queue: GroupQueue): void {
+  #retryQueue(queue: GroupQueue, isSkipped: boolean): void {
     const now = this.#parts.clock.monotonicMs()
     const members = this.#parts.membersOf(queue.event, queue.group)
     const hasNewMember = members.some((key) => queue.members?.has(key) === false)
     // Busy members would refuse a whole window too. Any other refusal may apply only to the first event of the queue.
     const isBusy = queue.isSaturated && queue.refusedSince === undefined
-    const count = isBusy && !hasNewMember ? 1 : queue.inFlight + 1
+    const probes = isSkipped ? 0 : 1
+    const count = (isBusy || isSkipped) && !hasNewMember ? probes : queue.inFlight + 1
     queue.members = new Set(members)
     queue.isSaturated = false
     this.#checkGrowth(queue, now)
-    if (queue.inFlight > 0 || this.budget.isOutOfSlots) queue.lastSeenAt = now
+    if (queue.inFlight > 0 || isSkipped || this.budget.isOutOfSlots) queue.lastSeenAt = now
     if (now - queue.lastSeenAt < EMPTY_GROUP_RETENTION_MS) this.#dispatchNext(queue, count)
     else {
       const detail = `no member accepted an event for ${EMPTY_GROUP_RETENTION_MS / 60_000} minutes: ${queue.refusalReason}`

@@ -32,14 +32,17 @@ export function encodeSubscriptions(subscriptions: Iterable<AnnouncedSubscriptio
     const key = keyOf(subscription)
     if (subscription.retries >= (pairs.get(key)?.retries ?? 0)) pairs.set(key, subscription)
   }
-  if (pairs.size > SUBSCRIPTIONS_MAX) {
-    const limit = `a node can subscribe to at most ${SUBSCRIPTIONS_MAX} different combinations of pattern and group`
-    throw new ShoalError('TOO_LARGE', `${limit}; use one pattern with * for several events`)
-  }
+  if (pairs.size > SUBSCRIPTIONS_MAX) throw tooManySubscriptions()
   const events = Array.from(pairs.values(), ({ pattern, group, retries }) =>
     retries === 0 ? [pattern, group] : [pattern, group, retries],
   )
   return { events, version }
+}
+
+/** The size limit is that of any service's metadata, which the receivers of the list also enforce. */
+export function tooManySubscriptions(cause?: unknown): ShoalError {
+  const limit = `a node can subscribe to at most ${SUBSCRIPTIONS_MAX} different combinations of pattern and group, which may take 1 MiB together`
+  return new ShoalError('TOO_LARGE', `${limit}; use one pattern with * for several events, or shorter names`, { cause })
 }
 
 /** Identifies a pair of pattern and group. The key is unambiguous, because a pattern has no empty segment. */

@@ -6,6 +6,7 @@
 import { inIsolatedContext } from '../../base/async-context.js'
 import type { Clock, Timer } from '../../base/clock.js'
 import { tryOrUndefined } from '../../base/errors.js'
+import type { MemoryBudget } from '../../base/memory-budget.js'
 import type { StoredEvent } from '../delivery.js'
 import type { DropCounter } from '../diagnostics/drop-counter.js'
 import type { SubscriptionIndex } from './subscription-index.js'
@@ -31,6 +32,7 @@ export interface EarlyEvent {
 
 interface EarlyEventsParts {
   readonly clock: Clock
+  readonly budget: MemoryBudget
   readonly index: SubscriptionIndex
   readonly drops: DropCounter
   readonly isOpen: () => boolean
@@ -54,14 +56,14 @@ export class EarlyEvents {
   tryCopy(store: () => StoredEvent, targets: Iterable<string>): EarlyEvent | undefined {
     const stored = this.#bytes < BYTES_MAX && this.#isStarting() ? tryOrUndefined(store) : undefined
     if (stored === undefined) return undefined
-    this.#bytes += stored.size + (stored.inContext === inIsolatedContext ? OVERHEAD_BYTES : CONTEXT_BYTES)
+    this.#bytes += stored.size + overheadOf(stored)
     const groups: EarlyEvent['groups'] = new Map(Array.from(targets, (group) => [group, 'addressed']))
     return { stored, publishedAt: this.#parts.clock.wallMs(), hadTargets: groups.size > 0, groups }
   }
 
   /** Keeps a copy once its event has been sent, because no subscriber may get an event that `publish` has refused. */
   add(early: EarlyEvent): void {
-    const { clock } = this.#parts
+    const { clock, budget } = this.#parts
     const { event } = early.stored
     if (!this.#isStarting()) return
     if (this.#timer === undefined) {
@@ -71,6 +73,7 @@ export class EarlyEvents {
     const kept = this.#kept.get(event) ?? []
     this.#kept.set(event, kept)
     kept.push(early)
+    budget.charge(this, overheadOf(early.stored), early.stored.size)
     this.#offer(event, [early])
   }
 
@@ -80,7 +83,9 @@ export class EarlyEvents {
   }
 
   close(): void {
-    this.#parts.clock.clearTimer(this.#timer)
+    const { clock, budget } = this.#parts
+    clock.clearTimer(this.#timer)
+    for (const { stored } of [...this.#kept.values()].flat()) budget.charge(this, -overheadOf(stored), -stored.size)
     this.#kept.clear()
   }
 
@@ -107,4 +112,8 @@ export class EarlyEvents {
       }
     }
   }
+}
+
+function overheadOf({ inContext }: StoredEvent): number {
+  return inContext === inIsolatedContext ? OVERHEAD_BYTES : CONTEXT_BYTES
 }

@@ -108,6 +108,12 @@ export class SubscriptionIndex {
     return targets
   }
 
+  /** Identifies the subscriptions of a group that match the event, whatever its name. The key is no node's name. */
+  keyOf(event: string, group: string, node = ''): string {
+    const patterns = new Set(Array.from(this.#tree.find(event).get(group) ?? [], ({ pattern }) => pattern))
+    return [node, group, ...patterns].join('\0')
+  }
+
   /** Returns a key for each node of the group. A key changes whenever its node changes a subscription. */
   memberVersions(event: string, group: string): string[] {
     const nodes = this.match(event).get(group)?.nodes ?? []
