@@ -147,8 +147,12 @@ export class Backlogs {
     const backlog = this.#byKey.get(event.key ?? event.to.node) ?? this.#emptyBacklog(event)
     if (isUnresponsive && !backlog.wasUnresponsive) backlog.backpressure.handleUnresponsive(repliedAt)
     backlog.wasUnresponsive ||= isUnresponsive
-    const isAtNodeLimit = backlog.wasUnresponsive && backlog.queuedBytes + queuedSizeOf(event) > BACKLOG_BYTES_MAX
-    if ((isAtNodeLimit || this.#isTooLongForMemory(backlog)) && !isWorthWaiting(backlog, event)) return false
+    const isAtNodeLimit = (): boolean =>
+      backlog.wasUnresponsive && backlog.queuedBytes + queuedSizeOf(event) > BACKLOG_BYTES_MAX
+    while ((isAtNodeLimit() || this.#isTooLongForMemory(backlog)) && !isWorthWaiting(backlog, event)) {
+      if (!isBehindFlood(backlog, event)) return false
+      this.#evictFirst(backlog)
+    }
     if (!this.#makeRoom(backlog, event) || this.#lacksMemoryToWait(backlog)) return false
     this.#byKey.set(backlog.key, backlog)
     backlog.queue.add(event)
@@ -242,11 +246,10 @@ export class Backlogs {
     while (this.#totalBytes > this.#memory.budget.ceiling('queuedEvents')) {
       let longest = backlog
       for (const other of this.#byKey.values()) if (other.queuedBytes > longest.queuedBytes) longest = other
-      // Queues of about the same length do not evict each other's events. Within a queue, the same holds for names.
-      const first = longest.queue.first?.value
-      const [firstCount = 0, ownCount = 1] = [first, event].map((each) => backlog.names.get(each?.stored.event ?? ''))
-      const isBehindFlood = longest === backlog && event.canFailOver !== true && firstCount > 2 * ownCount
-      const evicted = isBehindFlood || longest.queuedBytes > 2 * backlog.queuedBytes ? first : undefined
+      // Queues of about the same length do not evict each other's events.
+      const mustYield =
+        longest === backlog ? isBehindFlood(backlog, event) : longest.queuedBytes > 2 * backlog.queuedBytes
+      const evicted = mustYield ? longest.queue.first?.value : undefined
       if (evicted === undefined) return isWorthWaiting(backlog, event) && this.#hasReserve()
       if (isWorthWaiting(longest, evicted) && this.#hasReserve()) break
       this.#evictFirst(longest)
@@ -342,6 +345,12 @@ export class Backlogs {
 /** Whether waiting for the node is better than giving up the event, or failing it over. */
 function isWorthWaiting({ backpressure }: Backlog, { canFailOver }: QueuedEvent): boolean {
   return backpressure.isProgressing && canFailOver !== true
+}
+
+/** Whether the first event of a full queue must give way, because its name has far more queued events. */
+function isBehindFlood({ queue, names }: Backlog, { stored, canFailOver }: QueuedEvent): boolean {
+  const firstCount = names.get(queue.first?.value.stored.event ?? '') ?? 0
+  return canFailOver !== true && firstCount > 2 * (names.get(stored.event) ?? 1)
 }
 
 function queuedSizeOf({ stored }: QueuedEvent): number {

@@ -1,7 +1,7 @@
 /** Reports the held events that this node gives up: each one to the dead-letter hooks, and all of them as a fault. */
 import { inIsolatedContext } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
-import { Deadlines } from '../../base/deadlines.js'
+import type { Deadlines } from '../../base/deadlines.js'
 import { asError, RpcError, type ShoalError } from '../../base/errors.js'
 import { createFault, FaultLimiter } from '../../base/faults.js'
 import type { MemoryBudget } from '../../base/memory-budget.js'
@@ -49,6 +49,8 @@ interface DeadLettersParts {
   readonly node: string
   readonly budget: MemoryBudget
   readonly clock: Clock
+  /** The dead letters own this list, and close it. */
+  readonly deadlines: Deadlines
   readonly codec: PayloadCodec
   readonly drops: DropCounter
   readonly onFault: (fault: ShoalError) => void
@@ -64,13 +66,11 @@ export class DeadLetters {
   readonly #hooks = new Set<Registration>()
   /** For each letter that waits for a hook or is being stored, the function that releases its memory. */
   readonly #unfinished = new Set<{ release?: () => void }>()
-  readonly #deadlines: Deadlines
   #onIdle = (): void => {}
   readonly #limiter = new FaultLimiter(() => this.#parts.clock.monotonicMs())
 
   constructor(parts: DeadLettersParts) {
     this.#parts = parts
-    this.#deadlines = new Deadlines(parts.clock.monotonicMs, parts.clock)
   }
 
   get hasHooks(): boolean {
@@ -105,7 +105,7 @@ export class DeadLetters {
 
   /** Starts all waiting letters, and waits for the hooks. Returns `undefined` if there are no letters. */
   close(): Promise<void> | undefined {
-    this.#deadlines.close()
+    this.#parts.deadlines.close()
     if (this.#unfinished.size === 0) return undefined
     const idle = new Promise<void>((resolve) => {
       this.#onIdle = resolve
@@ -120,7 +120,7 @@ export class DeadLetters {
   }
 
   #run({ hook, lanes }: Registration, held: HeldEntry, reason: GiveUpReason, message: string): void {
-    const { budget, codec, clock, node } = this.#parts
+    const { budget, codec, clock, deadlines, node } = this.#parts
     const { group, failures: attempts } = held
     const { id, event, headers } = held.stored
     const memory: { release?: () => void } = {}
@@ -138,12 +138,12 @@ export class DeadLetters {
       void Promise.all([decoded, previous])
         .then(([letter]) => {
           slot.deadlineAt = clock.monotonicMs() + LANES.ms
-          this.#deadlines.add(slot)
+          deadlines.add(slot)
           return inIsolatedContext(() => hook(letter))
         })
         .catch((cause: unknown) => this.#reportFailure(event, id, cause))
         .then(() => {
-          this.#deadlines.remove(slot)
+          deadlines.remove(slot)
           free()
           if (this.#unfinished.delete(memory)) memory.release?.()
           if (this.#unfinished.size === 0) this.#onIdle()
