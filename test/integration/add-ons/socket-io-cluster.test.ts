@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import type { Server } from 'socket.io'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { budgetOf } from '../../../src/base/memory-budget.js'
 import { currentCall, type NodeOptions, type ShoalNode } from '../../../src/index.js'
 import { createAdapter } from '../../../src/socket-io/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
@@ -292,8 +293,7 @@ describe('failures', () => {
 
   /** Call this before the server sends its first message. */
   function setHeapLimit({ node }: TestServer, heapLimitBytes: number): void {
-    const inspection = node.inspect()
-    vi.spyOn(node, 'inspect').mockReturnValueOnce({ ...inspection, memory: { ...inspection.memory, heapLimitBytes } })
+    Object.assign(budgetOf(node), { heapLimitBytes })
   }
 
   it('stalled servers share an eighth of the heap limit, and a healthy server gets everything', async () => {
