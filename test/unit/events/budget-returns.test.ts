@@ -24,7 +24,7 @@ it.each([1, 2, 3, 4])('returns the budget of every node to zero (seed %i)', asyn
   }
   const ios = nodes.map((node) => servers.serve(node, { name: 'chat' }, { connectionStateRecovery: {} }))
   for (const node of nodes) {
-    node.on('fault', ({ code }) => seen.add(code))
+    node.on('fault', (fault) => 'code' in fault && seen.add(String(fault.code)))
     node.onDeadLetter(() => seen.add('dead letter') && work())
     await net.run(node.subscribe('page.*', work, { timeout: 2_000 }))
     await net.run(node.subscribe('page.*', work, { group: 'search', maxInFlight: 5 }))

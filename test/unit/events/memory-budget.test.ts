@@ -19,7 +19,7 @@ async function start(heapMib: number): Promise<void> {
   shop = await net.node({ name: 'shop' })
   worker = await net.node({ name: 'worker' })
   losses = []
-  shop.on('fault', ({ code, message }) => code === 'EVENT_LOST' && losses.push(message))
+  shop.on('fault', (fault) => 'code' in fault && fault.code === 'EVENT_LOST' && losses.push(fault.message))
   worker.on('fault', () => {})
 }
 
@@ -165,7 +165,8 @@ it('drains a backlog with a name for each event at the speed of its subscriber',
 })
 
 describe('dead letters', () => {
-  const { placed } = defineService('orders', { version: '1.0.0' }, { placed: event({ groups: ['mailer'] }) }).events
+  const members = { placed: event<number | string>({ groups: ['mailer'] }) }
+  const { placed } = defineService('orders', { version: '1.0.0' }, members).events
 
   async function failAll(): Promise<void> {
     await net.run(worker.subscribe(placed, () => Promise.reject(new Error('no database')), { group: 'mailer' }))
