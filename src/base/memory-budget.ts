@@ -6,7 +6,7 @@
  * no more than remains free, so a flood stops at the limit and other accounts still find room. Caches yield first.
  */
 import { addCount } from './counters.js'
-import { type Size, sizeOf } from './value-size.js'
+import { sizeOf } from './value-size.js'
 
 /** The property of a node that holds its budget. It is a registered symbol, because a process can have two copies of shoal. */
 export const BUDGET: unique symbol = Symbol.for('shoal.memory-budget.1')
@@ -25,34 +25,21 @@ const CACHE_SHARES = { upTo: 1 / 2, kept: 1 / 16 }
  * Backlogs for an absent or stalled receiver stop far below the limit, at these fractions of the heap limit. They can
  * stay full for minutes, and the application needs its heap meanwhile. They count toward the limit like everything else.
  */
-const CEILINGS: Readonly<Record<Ceiling, number>> = {
-  pendingEvents: 1 / 4,
+const CEILINGS = {
+  pendingEvents: 0.25,
   /** What one node may have even beyond `pendingEvents`. */
-  pendingEventsOfNode: 1 / 1_024,
+  pendingEventsOfNode: 0.001,
   /** The data of queued events is outside the heap. */
-  queuedEvents: 1 / 8,
-  queuedEventsWithWaits: 5 / 8,
-  queuedEventsInHeap: 3 / 16,
-  queuedEventsInFlight: 1 / 32,
-  socketIoServer: 1 / 16,
-  stalledSocketIoServers: 1 / 8,
+  queuedEvents: 0.125,
+  queuedEventsWithWaits: 0.625,
+  queuedEventsInHeap: 0.1875,
+  queuedEventsInFlight: 0.03125,
+  socketIoServer: 0.0625,
+  stalledSocketIoServers: 0.125,
 }
 
-type Ceiling =
-  | `pendingEvents${'' | 'OfNode'}`
-  | `queuedEvents${'' | 'WithWaits' | 'InHeap' | 'InFlight'}`
-  | 'socketIoServer'
-  | 'stalledSocketIoServers'
-
-export interface MemoryLimits {
-  readonly heapLimitBytes: number
-  /** The memory of the container or machine. */
-  readonly memoryBytes: number
-}
-
-/** Something that can discard its oldest entry at any time. */
+/** `evictOldest` may be called at any time, and must release the entry with `chargeCache`. */
 export interface Cache {
-  /** Must release the entry with `chargeCache`. */
   evictOldest(): void
 }
 
@@ -96,7 +83,8 @@ export class MemoryBudget {
   readonly #caches = new Map<Cache, number>()
   #cachedBytes = 0
 
-  constructor({ heapLimitBytes, memoryBytes }: MemoryLimits) {
+  /** `memoryBytes` is the memory of the container or machine. */
+  constructor(heapLimitBytes: number, memoryBytes: number) {
     const applicationBytes = applicationShare(heapLimitBytes)
     const outsideBytes = Math.max(memoryBytes / 2, Math.min((2 * memoryBytes) / 3, 1_024 * MIB))
     this.heapLimitBytes = heapLimitBytes
@@ -114,7 +102,7 @@ export class MemoryBudget {
     return this.#heap.admits(account) && this.#outside.admits(account)
   }
 
-  ceiling(name: Ceiling): number {
+  ceiling(name: keyof typeof CEILINGS): number {
     return CEILINGS[name] * this.heapLimitBytes
   }
 
@@ -136,12 +124,17 @@ export class MemoryBudget {
     return true
   }
 
-  /** Charges a value, and returns the function that releases it. */
+  /** Like `charge`, but returns the function that releases the memory. */
+  holdBytes(account: Account, heapBytes: number, outsideBytes: number): () => void {
+    this.charge(account, heapBytes, outsideBytes)
+    return () => this.charge(account, -heapBytes, -outsideBytes)
+  }
+
+  /** Like `holdBytes`, for the size of a value. */
   hold(account: Account, value: unknown, encodedBytes?: number): () => void {
     const isRough = encodedBytes !== undefined && this.#heap.total + encodedBytes < ROUGH_SHARE * this.#heap.limit
-    const { heap, outside }: Size = isRough ? { heap: encodedBytes, outside: 0 } : sizeOf(value)
-    this.charge(account, heap, outside)
-    return () => this.charge(account, -heap, -outside)
+    const { heap, outside } = isRough ? { heap: encodedBytes, outside: 0 } : sizeOf(value)
+    return this.holdBytes(account, heap, outside)
   }
 
   /** Records a change in the size of a cache. Any cache, including this one, may be told to evict. */

@@ -51,13 +51,9 @@ let isAnyCallbackAsync = false
 let skipped: unknown[] | undefined
 
 /** Validates a value. Throws or rejects if a check does. A synchronous schema returns its result at once. */
-export function runSchema<Result>(
-  schema: Schema<Result>,
-  value: unknown,
-  abortEarly = false,
-): Result | Promise<Result> {
+export function runSchema<Result>(schema: Schema<Result>, value: unknown, aborts = false): Result | Promise<Result> {
   const standard = schema['~standard']
-  const validate = () => (abortEarly && (runAborting(schema, value) as Result)) || standard.validate(value)
+  const validate = () => (aborts && (runAborting(schema, value) as Result)) || standard.validate(value)
   if (standard.vendor !== 'zod') return validate()
   if (!wrapped.has(schema)) wrapCallbacks(schema, EAGER_GETTERS_MAX)
   // The marker escapes if zod had begun its asynchronous pass without a wrapper noticing.

@@ -1,10 +1,4 @@
-/** Estimates the memory of a value by reading it. Unlike serializing, this copies no strings or binary data. */
-
-export interface Size {
-  readonly heap: number
-  /** Binary data is not stored in the heap. */
-  readonly outside: number
-}
+/** Estimates the memory of a value by reading it. Unlike serializing, this copies nothing. Binary data is outside the heap. */
 
 const SLOT_BYTES = 8
 const OBJECT_BYTES = 32
@@ -25,7 +19,7 @@ const DICTIONARY = { keysAbove: 128, entryBytes: 48 }
  * Never throws. An object with `toJSON` is not read, because it may refer to a whole application. With `seen`, an object
  * near the root counts only in the first value that has it.
  */
-export function sizeOf(root: unknown, seen?: WeakSet<object>): Size {
+export function sizeOf(root: unknown, seen?: WeakSet<object>): { heap: number; outside: number } {
   const size = { heap: 0, outside: 0 }
   const isRepeated = (value: object, depth: number): boolean =>
     seen !== undefined && depth > 0 && depth <= SHARED_DEPTH_MAX && (seen.has(value) || !seen.add(value))

@@ -1,15 +1,15 @@
 /** Gives each node and client its memory budget. */
 import { BUDGET, MemoryBudget } from '../base/memory-budget.js'
 import type { Runtime } from '../base/runtime.js'
-import { memoryLimits } from './diagnostics/process-usage.js'
+import { machineBytes, memoryUsage } from './diagnostics/process-usage.js'
 
 /**
  * All nodes and clients of a thread share one budget, as they share its heap, even if they come from the ESM and the
  * CommonJS build. On a test network each node stands for a process, so it does not depend on other nodes or earlier tests.
  */
 export function budgetFor({ sockets }: Runtime): MemoryBudget {
-  if (sockets !== undefined) return new MemoryBudget(memoryLimits())
-  const shared = globalThis as { [BUDGET]?: MemoryBudget }
-  shared[BUDGET] ??= new MemoryBudget(memoryLimits())
-  return shared[BUDGET]
+  const owner: { [BUDGET]?: MemoryBudget } = sockets === undefined ? (globalThis as object) : {}
+  const { heapLimitBytes, limitBytes = machineBytes() } = memoryUsage()
+  owner[BUDGET] ??= new MemoryBudget(heapLimitBytes, limitBytes)
+  return owner[BUDGET]
 }

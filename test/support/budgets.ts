@@ -4,5 +4,5 @@ import { MemoryBudget } from '../../src/base/memory-budget.js'
 export const MIB: number = 2 ** 20
 
 export function newBudget(heapMib = 4_096, memoryMib = 16_384): MemoryBudget {
-  return new MemoryBudget({ heapLimitBytes: heapMib * MIB, memoryBytes: memoryMib * MIB })
+  return new MemoryBudget(heapMib * MIB, memoryMib * MIB)
 }

@@ -271,10 +271,8 @@ export class Backlogs {
     let overheadBytes = this.#queueCounts.size * QUEUED_OVERHEAD_BYTES
     for (const { queue, backpressure } of this.#byKey.values())
       overheadBytes += queue.size * ENTRY_BYTES + backpressure.waiting * WAIT_BYTES
-    return (
-      this.#totalBytes <= budget.ceiling('queuedEventsWithWaits') &&
-      overheadBytes <= budget.ceiling('queuedEventsInHeap')
-    )
+    const fitsHeap = overheadBytes <= budget.ceiling('queuedEventsInHeap')
+    return fitsHeap && this.#totalBytes <= budget.ceiling('queuedEventsWithWaits')
   }
 
   #takeFirst(backlog: Backlog): QueuedEvent | undefined {

@@ -24,7 +24,7 @@ export type HeapMeasure = keyof typeof FREE_HEAP_SHARES
 
 interface ContextBudgetParts {
   readonly heapBytes: (measure: HeapMeasure) => number
-  readonly heapLimitBytes: () => number
+  readonly heapLimitBytes: number
   readonly onFault: (fault: ShoalError) => void
 }
 
@@ -63,7 +63,7 @@ export class ContextBudget {
 
   #isExempt(total: number): boolean {
     if (total > Math.min(this.#steadyTotal, STEADY_BACKLOG.eventsMax)) return false
-    return this.#parts.heapBytes('space_used_size') < STEADY_BACKLOG.heapShareMax * this.#parts.heapLimitBytes()
+    return this.#parts.heapBytes('space_used_size') < STEADY_BACKLOG.heapShareMax * this.#parts.heapLimitBytes
   }
 
   #measure(): void {
@@ -76,6 +76,6 @@ export class ContextBudget {
     const bytes = this.#parts.heapBytes(measure)
     const baseBytes = Math.min(this.#baseBytes.get(measure) ?? bytes, bytes)
     this.#baseBytes.set(measure, baseBytes)
-    return bytes - baseBytes > FREE_HEAP_SHARES[measure] * (this.#parts.heapLimitBytes() - baseBytes)
+    return bytes - baseBytes > FREE_HEAP_SHARES[measure] * (this.#parts.heapLimitBytes - baseBytes)
   }
 }

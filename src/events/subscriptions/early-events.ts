@@ -22,6 +22,7 @@ const SUBSCRIBED_LATER =
 
 export interface EarlyEvent {
   readonly stored: StoredEvent
+  readonly heapBytes: number
   /** The wall time of `publish`. */
   readonly publishedAt: number
   /** Whether `publish` knew any subscriber. */
@@ -56,9 +57,10 @@ export class EarlyEvents {
   tryCopy(store: () => StoredEvent, targets: Iterable<string>): EarlyEvent | undefined {
     const stored = this.#bytes < BYTES_MAX && this.#isStarting() ? tryOrUndefined(store) : undefined
     if (stored === undefined) return undefined
-    this.#bytes += stored.size + overheadOf(stored)
+    const heapBytes = stored.inContext === inIsolatedContext ? OVERHEAD_BYTES : CONTEXT_BYTES
+    this.#bytes += stored.size + heapBytes
     const groups: EarlyEvent['groups'] = new Map(Array.from(targets, (group) => [group, 'addressed']))
-    return { stored, publishedAt: this.#parts.clock.wallMs(), hadTargets: groups.size > 0, groups }
+    return { stored, heapBytes, publishedAt: this.#parts.clock.wallMs(), hadTargets: groups.size > 0, groups }
   }
 
   /** Keeps a copy once its event has been sent, because no subscriber may get an event that `publish` has refused. */
@@ -73,7 +75,7 @@ export class EarlyEvents {
     const kept = this.#kept.get(event) ?? []
     this.#kept.set(event, kept)
     kept.push(early)
-    budget.charge(this, overheadOf(early.stored), early.stored.size)
+    budget.charge(this, early.heapBytes, early.stored.size)
     this.#offer(event, [early])
   }
 
@@ -85,7 +87,7 @@ export class EarlyEvents {
   close(): void {
     const { clock, budget } = this.#parts
     clock.clearTimer(this.#timer)
-    for (const { stored } of [...this.#kept.values()].flat()) budget.charge(this, -overheadOf(stored), -stored.size)
+    for (const { stored, heapBytes } of [...this.#kept.values()].flat()) budget.charge(this, -heapBytes, -stored.size)
     this.#kept.clear()
   }
 
@@ -112,8 +114,4 @@ export class EarlyEvents {
       }
     }
   }
-}
-
-function overheadOf({ inContext }: StoredEvent): number {
-  return inContext === inIsolatedContext ? OVERHEAD_BYTES : CONTEXT_BYTES
 }

@@ -9,8 +9,7 @@ export class BodyMemory {
   readonly #node: ShoalNode
   /** Each route is an account. */
   readonly #route: Route
-  #heapBytes = 0
-  #outsideBytes = 0
+  #release: (() => void) | undefined
   #readBytes = 0
   #isParsed = false
 
@@ -26,7 +25,7 @@ export class BodyMemory {
   addBytes(bytes: number): Problem | undefined {
     if (this.#isParsed) return undefined
     this.#readBytes += bytes
-    return this.#readBytes > CHARGED_ABOVE_BYTES ? this.#charge(0, this.#readBytes - this.#outsideBytes) : undefined
+    return this.#readBytes > CHARGED_ABOVE_BYTES ? this.#charge(0) : undefined
   }
 
   /** Throws if there is no memory. The input is measured, because a framework may have parsed the body. */
@@ -34,26 +33,24 @@ export class BodyMemory {
     this.#isParsed = true
     if (body === undefined || (this.#readBytes > 0 && this.#readBytes <= CHARGED_ABOVE_BYTES)) return
     const { heap } = sizeOf(input)
-    const refusal = heap > CHARGED_ABOVE_BYTES ? this.#charge(heap, 0) : undefined
+    const refusal = heap > CHARGED_ABOVE_BYTES ? this.#charge(heap) : undefined
     if (refusal !== undefined) throw refusal
   }
 
   /** May be called more than once. */
   release(): void {
-    if (this.#heapBytes + this.#outsideBytes > 0) this.#record(-this.#heapBytes, -this.#outsideBytes)
+    this.#release?.()
+    this.#release = undefined
   }
 
-  #charge(heap: number, outside: number): Problem | undefined {
+  #charge(heap: number): Problem | undefined {
     const budget = budgetOf(this.#node)
-    if (budget.admits(this.#route)) return void this.#record(heap, outside)
+    const isAdmitted = budget.admits(this.#route)
+    this.#release?.()
+    this.#release = isAdmitted ? budget.holdBytes(this.#route, heap, this.#readBytes) : undefined
+    if (isAdmitted) return undefined
     const problem = new Problem(503, 'OVERLOADED', { detail: 'too many large requests are in progress' })
     // The cause and the remedy go into the fault, and not to the client.
     return Object.assign(problem, { detail: budget.describe(this.#route, 'the request bodies of this route') })
-  }
-
-  #record(heap: number, outside: number): void {
-    budgetOf(this.#node).charge(this.#route, heap, outside)
-    this.#heapBytes += heap
-    this.#outsideBytes += outside
   }
 }

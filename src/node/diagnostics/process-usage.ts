@@ -4,7 +4,6 @@
  */
 import { totalmem } from 'node:os'
 import { tryOrUndefined } from '../../base/errors.js'
-import type { MemoryLimits } from '../../base/memory-budget.js'
 import { builtinModule, runtimeName } from '../../base/platform.js'
 import { version1Limits } from './cgroup-limit.js'
 import { oldGenerationLimit } from './heap-limit.js'
@@ -57,11 +56,6 @@ export function memoryUsage(): MemoryUsage {
   return { residentBytes, limitBytes, heapBytes, heapLimitBytes, used: Math.min(1, used) }
 }
 
-export function memoryLimits(): MemoryLimits {
-  const { heapLimitBytes, limitBytes = machineBytes() } = memoryUsage()
-  return { heapLimitBytes, memoryBytes: limitBytes }
-}
-
 /** Node.js reports a reservation of cgroups version 1 as the limit, but only the hard limit is enforced. */
 export function containerLimitBytes(): number | undefined {
   const reportedBytes = reportedLimitBytes()
@@ -80,7 +74,7 @@ function asLimit(bytes: number): number | undefined {
   return bytes > 0 && bytes < machineBytes() ? bytes : undefined
 }
 
-function machineBytes(): number {
+export function machineBytes(): number {
   return tryOrUndefined(totalmem) ?? Number.MAX_SAFE_INTEGER
 }
 
