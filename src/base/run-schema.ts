@@ -8,7 +8,7 @@
  */
 import { isAsyncFunction } from 'node:util/types'
 import { tryOrUndefined } from './errors.js'
-import { ignoreRejection, isThenable } from './promises.js'
+import { ignoreRejection, isThenable, whenSettled } from './promises.js'
 
 export interface Schema<Result> {
   readonly '~standard': { readonly vendor: string; readonly validate: (value: unknown) => Result | Promise<Result> }
@@ -18,9 +18,11 @@ export interface Schema<Result> {
 interface Library {
   safeParse?(value: unknown, options: object): Parsed
   safeParseAsync?(value: unknown, options: object): Promise<Parsed>
-  '~run'?(dataset: { value: unknown }, options: object): unknown
+  '~run'?(dataset: { value: unknown }, options: object): { readonly issues?: readonly NestedIssue[] }
   readonly _zod?: { readonly run: object }
 }
+
+type NestedIssue = { readonly path?: readonly unknown[]; readonly issues?: readonly NestedIssue[] }
 
 interface Parsed {
   readonly data?: unknown
@@ -42,13 +44,15 @@ interface Part {
  */
 const EAGER_GETTERS_MAX = 32
 const ABORT_EARLY = { abortEarly: true }
+/** Stands for the result of a skipped callback. */
+const UNKNOWN = Symbol('unknown')
 const NEEDS_ASYNC_PASS = new Error('this check is asynchronous')
 
 const wrapped = new WeakSet<object>()
 let isSyncPass = false
 let isAnyCallbackAsync = false
-/** Set while callbacks are skipped. It collects the input of each transform, and `null` for each check. */
-let skipped: unknown[] | undefined
+/** While callbacks are skipped, this says whether one of them would have supplied a value. */
+let skipped: { hasValues: boolean } | undefined
 
 /** Validates a value. Throws or rejects if a check does. A synchronous schema returns its result at once. */
 export function runSchema<Result>(schema: Schema<Result>, value: unknown, aborts = false): Result | Promise<Result> {
@@ -71,27 +75,51 @@ export function runSchema<Result>(schema: Schema<Result>, value: unknown, aborts
 
 /** Stops at the first issue, as `z.validate` and `v.is` do, but keeps the result. Returns undefined for other libraries. */
 function runAborting(schema: Schema<unknown> & Library, value: unknown): unknown {
-  if (schema['~standard'].vendor === 'valibot') return schema['~run']?.({ value }, ABORT_EARLY)
+  if (schema['~standard'].vendor === 'valibot')
+    return whenSettled(schema['~run']?.({ value }, ABORT_EARLY), (result) =>
+      result?.issues === undefined ? result : { issues: result.issues.map(deepestOf) },
+    )
   if (schema._zod === undefined || schema.safeParse === undefined) return undefined
   const resultOf = ({ data, error }: Parsed): unknown => (error ? { issues: error.issues } : { value: data })
   const parsed = tryOrUndefined(() => schema.safeParse?.(value, ABORT_EARLY))
   return parsed === undefined ? schema.safeParseAsync?.(value, ABORT_EARLY).then(resultOf) : resultOf(parsed)
 }
 
-/** Runs a zod schema without the application's checks and transforms. Returns only issues that those cannot remove. */
+/** When valibot stops early, it blames a whole union. The option that got furthest has the useful issue. */
+function deepestOf(issue: NestedIssue): NestedIssue {
+  const [inner] = (issue.issues ?? []).map(deepestOf).sort((a, b) => (b.path?.length ?? 0) - (a.path?.length ?? 0))
+  return inner?.path?.length ? { ...inner, path: [...(issue.path ?? []), ...inner.path] } : issue
+}
+
+/** Runs a zod schema without the application's callbacks. Returns only the issues that those cannot remove. */
 export function issuesWithoutCallbacks(schema: Schema<unknown> & Library, value: unknown): readonly unknown[] {
   if ('__originalRun' in (schema._zod?.run ?? {})) return [] // A compiled schema does not call the wrappers.
   if (!wrapped.has(schema)) wrapCallbacks(schema, EAGER_GETTERS_MAX)
-  const inputs: unknown[] = []
-  skipped = inputs
+  const run = { hasValues: false }
+  skipped = run
   const issues = tryOrUndefined(() => schema.safeParse?.(value, { reportInput: true }).error?.issues) ?? []
   skipped = undefined
-  if (inputs.length === 0) return issues
-  // A transform can change any value that it gets, but it supplies a missing field only if it gets an object or nothing.
-  if (inputs.some((input) => input === undefined || Object(input) === input)) return []
+  if (!run.hasValues) return issues
+  // A field is missing whatever the callbacks return, unless they can rename the keys of a record.
+  if (mayHave(schema, (key) => key === 'keyType')) return []
   return issues.filter(
     ({ code, received, input }) => code === 'invalid_type' && (received ?? typeof input) === 'undefined',
   )
+}
+
+/** Searches the definition of a zod or valibot schema. A lazy or endless schema may have anything. */
+export function mayHave(schema: object, isMatch: (key: string, value: unknown) => boolean): boolean {
+  const parts = new Set<Part>([schema])
+  for (const part of parts) {
+    const definition = part._zod?.def ?? part._def ?? (part as Record<string, unknown>)
+    for (const key of Object.keys(definition).filter((each) => each !== 'defaultValue')) {
+      const value = definition[key]
+      if (key === 'getter' || parts.size > 10_000 || isMatch(key, value)) return true
+      const child: unknown = key === 'shape' && typeof value === 'function' ? value() : value
+      if (typeof child === 'object' && child !== null) parts.add(child)
+    }
+  }
+  return false
 }
 
 /** For callers that cannot wait. Returns undefined if the schema validates this value asynchronously. */
@@ -136,6 +164,7 @@ function* visit(part: Part, evaluate: (getter: () => unknown) => unknown): Gener
   yield part._cached
   if (part._zod !== undefined) yield wrapProperty(part._zod, 'innerType').value
   for (const key of Object.keys(definition)) {
+    if (definition !== part && (key === 'defaultValue' || key === 'catchValue')) makeSkippable(definition, key)
     if (definition !== part && (key === 'defaultValue' || key === 'params')) continue // These belong to the application.
     const { get, value } = wrapProperty(definition, key)
     if (get !== undefined) yield evaluate(() => get.call(definition))
@@ -147,6 +176,19 @@ function* visit(part: Part, evaluate: (getter: () => unknown) => unknown): Gener
       yield evaluate(value)
     }
   }
+}
+
+/** zod 4 reads a default from a getter, and zod 3 calls a function. */
+function makeSkippable(definition: object, key: string): void {
+  const { get, value = get } = Object.getOwnPropertyDescriptor(definition, key) ?? {}
+  if (typeof value !== 'function') return
+  const proxy = new Proxy(value, { apply: (...call) => (skipped ? skip(skipped) : Reflect.apply(...call)) })
+  Reflect.defineProperty(definition, key, get === undefined ? { value: proxy } : { get: proxy })
+}
+
+function skip(run: { hasValues: boolean }): symbol {
+  run.hasValues = true
+  return UNKNOWN
 }
 
 /** Wraps the getter of a property if it has one, and returns the property's former descriptor. */
@@ -182,8 +224,7 @@ function wrap(owner: object, key: string, inner?: unknown): void {
   let isAsync = isAsyncFunction(inner ?? callback)
   isAnyCallbackAsync ||= isAsync
   const wrapper = function (this: unknown, ...args: unknown[]): unknown {
-    skipped?.push(key === 'transform' ? args[0] : null)
-    if (skipped !== undefined) return key === 'transform' ? args[0] : undefined
+    if (skipped !== undefined) return key === 'transform' ? skip(skipped) : undefined
     const wasSyncPass = isSyncPass
     isSyncPass = false // The callback may parse another schema, and zod starts over if it throws.
     if (wasSyncPass && isAsync) throw NEEDS_ASYNC_PASS

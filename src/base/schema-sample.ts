@@ -5,7 +5,7 @@
  * come from a sample, which is a copy with shorter arrays.
  */
 import { tryOrUndefined } from './errors.js'
-import { issuesWithoutCallbacks, runSchema, type Schema } from './run-schema.js'
+import { issuesWithoutCallbacks, mayHave, runSchema, type Schema } from './run-schema.js'
 import { type SchemaFault, schemaFaults } from './schema-faults.js'
 
 /** A value is large from this many list items and nested objects on. */
@@ -16,7 +16,6 @@ const HEAD_ITEMS = 8
 const SAMPLE_ITEMS = 16
 /** If a sample suggests no more issues than this, the whole value is validated. */
 const ISSUES_MAX = 20_000
-const UNLOCATED: SchemaFault = { path: [], message: 'is invalid, and too large to list its issues' }
 
 type Failure = { readonly issues: readonly SchemaFault[]; readonly value?: undefined }
 
@@ -34,7 +33,12 @@ export function runSchemaBounded<Result>(
 ): Result | Failure | Promise<Result> {
   if ((tryOrUndefined(() => countOf(twin)) ?? 0) < LARGE_COUNT) return runSchema(schema, value)
   const failureOf = schema['~standard'].vendor === 'arktype' ? arktypeFailure : zodFailure
-  return tryOrUndefined(() => failureOf(schema, twin)) ?? runSchema(schema, value, true)
+  return tryOrUndefined(() => failureOf(schema, twin)) ?? runSchema(schema, value, !mayHave(schema, readsIssues))
+}
+
+/** A function that recovers from issues must get all of them, and the whole value. */
+function readsIssues(key: string, value: unknown): boolean {
+  return (key === 'catchValue' || key === 'fallback') && typeof value === 'function' && value.length > 0
 }
 
 /** The application's callbacks may have side effects or compare items, so they never see the sample. */
@@ -60,8 +64,13 @@ function arktypeFailure(schema: Schema<unknown>, value: unknown): Failure | unde
   }
   allows(watched(value))
   const sample = sampleOf(value, (array) => Math.min(array.length, readLengths.get(array) ?? 0))
-  const found = locate((runSchema(schema, sample.value) as Partial<Failure>).issues ?? [], sample)
-  return { issues: found.length === 0 ? [UNLOCATED] : found.map(({ fault }) => fault) }
+  const { issues = [] } = runSchema(schema, sample.value) as { issues?: readonly { code: string }[] }
+  // A `narrow` function can fail only because of the sample. Without a certain issue, the whole value is validated.
+  const found = locate(
+    issues.filter(({ code }) => code !== 'predicate'),
+    sample,
+  )
+  return found.length === 0 ? undefined : { issues: found.map(({ fault }) => fault) }
 }
 
 /** Gives each issue its path in the whole value, and the number of items that it stands for. */
@@ -106,17 +115,17 @@ function sourceIndex(index: number, stride: number): number {
   return index < HEAD_ITEMS ? index : index * stride
 }
 
-/** Counts list items and nested objects, until the value is known to be large. */
-function countOf(value: unknown): number {
+/** Adds the list items and nested objects to `count`, until the value is known to be large. That also ends a cycle. */
+function countOf(value: unknown, count = 0): number {
   const isList = Array.isArray(value) || value instanceof Set || value instanceof Map
-  if (!isList && !isPlain(value)) return 0
-  let count = 0
+  if (!isList && !isPlain(value)) return count
+  let total = count
   for (const inner of isList ? value : Object.values(value)) {
-    if (typeof inner === 'object') count += 1 + countOf(inner)
-    else if (isList) count++
-    if (count >= LARGE_COUNT) break
+    if (total >= LARGE_COUNT) break
+    if (typeof inner === 'object') total = countOf(inner, total + 1)
+    else if (isList) total++
   }
-  return count
+  return total
 }
 
 function isPlain(value: unknown): value is object {

@@ -4,9 +4,10 @@ import type { Clock } from '../../base/clock.js'
 import type { Deadlines } from '../../base/deadlines.js'
 import { asError, RpcError, type ShoalError } from '../../base/errors.js'
 import { createFault, FaultLimiter } from '../../base/faults.js'
+import { LinkedList } from '../../base/linked-list.js'
 import type { MemoryBudget } from '../../base/memory-budget.js'
 import { messageOf } from '../../base/names.js'
-import { within } from '../../base/promises.js'
+import { ignoreRejection, within } from '../../base/promises.js'
 import type { PayloadCodec } from '../../rpc/index.js'
 import type { DropCounter } from '../diagnostics/drop-counter.js'
 import { decodeDataLeniently } from '../event-data.js'
@@ -39,10 +40,11 @@ export interface DeadLetter {
 /** A function that stores or logs a dead letter. See `ShoalNode.onDeadLetter`. */
 export type DeadLetterHook = (letter: DeadLetter) => unknown
 
-/** A registration of a hook. Its letters take turns in lanes, and each promise resolves when its lane is free. */
+/** A registration of a hook, with the functions that start its waiting letters. */
 interface Registration {
   readonly hook: DeadLetterHook
-  readonly lanes: Promise<void>[]
+  readonly waiting: LinkedList<() => void>
+  running: number
 }
 
 interface DeadLettersParts {
@@ -58,8 +60,8 @@ interface DeadLettersParts {
 
 /** How long `close` waits for running hooks. */
 const CLOSE_WAIT_MS = 5_000
-/** More calls of one hook at a time could overrun a database pool. A call that hangs frees its lane after `ms`. */
-const LANES = { count: 100, ms: 10_000 }
+/** More calls of one hook at a time could overrun a database pool. A call that hangs frees its slot after `ms`. */
+const SLOTS = { count: 100, ms: 10_000 }
 
 export class DeadLetters {
   readonly #parts: DeadLettersParts
@@ -79,7 +81,7 @@ export class DeadLetters {
 
   /** Returns a function that removes the hook. */
   addHook(hook: DeadLetterHook): () => void {
-    const entry = { hook, lanes: [] }
+    const entry: Registration = { hook, waiting: new LinkedList(), running: 0 }
     this.#hooks.add(entry)
     return () => void this.#hooks.delete(entry)
   }
@@ -119,7 +121,7 @@ export class DeadLetters {
     })
   }
 
-  #run({ hook, lanes }: Registration, held: HeldEntry, reason: GiveUpReason, message: string): void {
+  #run(to: Registration, held: HeldEntry, reason: GiveUpReason, message: string): void {
     const { budget, codec, clock, deadlines, node } = this.#parts
     const { group, failures: attempts } = held
     const { id, event, headers } = held.stored
@@ -132,24 +134,25 @@ export class DeadLetters {
       memory.release = budget.hold(accountOf(node, group), letter)
       return letter
     })
-    const previous = lanes.length < LANES.count ? undefined : lanes.shift()
-    const turn = new Promise<void>((free) => {
-      const slot = { deadlineAt: 0, expire: free, close: free }
-      void Promise.all([decoded, previous])
-        .then(([letter]) => {
-          slot.deadlineAt = clock.monotonicMs() + LANES.ms
-          deadlines.add(slot)
-          return inIsolatedContext(() => hook(letter))
-        })
+    void ignoreRejection(decoded)
+    const start = async (): Promise<void> => {
+      let isFreed = false
+      const free = (): void => {
+        if (!isFreed) void Promise.resolve().then(() => startNext(to, -1))
+        isFreed = true
+      }
+      const slot = { deadlineAt: clock.monotonicMs() + SLOTS.ms, expire: free, close: free }
+      deadlines.add(slot)
+      await decoded
+        .then((letter) => inIsolatedContext(() => to.hook(letter)))
         .catch((cause: unknown) => this.#reportFailure(event, id, cause))
-        .then(() => {
-          deadlines.remove(slot)
-          free()
-          if (this.#unfinished.delete(memory)) memory.release?.()
-          if (this.#unfinished.size === 0) this.#onIdle()
-        })
-    })
-    lanes.push(turn)
+      deadlines.remove(slot)
+      free()
+      if (this.#unfinished.delete(memory)) memory.release?.()
+      if (this.#unfinished.size === 0) this.#onIdle()
+    }
+    to.waiting.add(start)
+    startNext(to, 0)
   }
 
   #reportFailure(event: string, id: string, cause: unknown): void {
@@ -157,6 +160,15 @@ export class DeadLetters {
     const message = `an onDeadLetter hook failed for the event '${event}' (${id}): ${messageOf(asError(cause))}`
     this.#parts.onFault(createFault('HOOK_FAILED', 'dead-letter', message, cause))
   }
+}
+
+function startNext(to: Registration, change: 0 | -1): void {
+  const next = to.waiting.first
+  to.running += change
+  if (next === undefined || to.running >= SLOTS.count) return
+  to.waiting.remove(next)
+  to.running++
+  next.value()
 }
 
 function accountOf(node: string, group: string): string {

@@ -69,9 +69,60 @@ it.each(STOPPING)('%s stops early in a list that is valid wherever a sample look
   expect([count <= 2, paths[0]]).toEqual([true, expect.stringMatching(/^rows\.8\./)])
 })
 
-it('arktype refuses a list that is too long, although its sample is valid', async () => {
-  const { paths } = await check(type({ rows: 'number[] <= 11000' }), { rows: listOf((id) => id) })
-  expect(paths).toHaveLength(1)
+const counted = type({ ids: 'number[]', count: 'number' }).narrow(
+  ({ ids, count }, context) =>
+    ids.length === count || context.reject({ expected: 'the count', relativePath: ['count'] }),
+)
+it.each([
+  ['a list that is too long', type({ rows: 'number[] <= 11000' }), { rows: listOf((id) => id) }, 'rows'],
+  [
+    'a bad item of a list with a minimum length',
+    type('number[] >= 11000'),
+    listOf((id) => (id === 77 ? '' : id)),
+    '77',
+  ],
+  ['an undeclared key', type({ '+': 'reject' }), { rows: listOf((id) => id) }, 'rows'],
+  ['a failed narrow', counted, { ids: listOf((id) => id), count: 1 }, 'count'],
+  [
+    'only the real issue beside a narrow that reads a list',
+    type({ a: 'number', b: counted }),
+    { a: '', b: { ids: listOf((id) => id), count: COUNT } },
+    'a',
+  ],
+])('arktype names %s', async (_what, schema, value, path) => {
+  expect((await check(schema, value)).paths).toEqual([path])
+})
+
+it('valibot names the invalid item inside a union', async () => {
+  const schema = v.object({
+    rows: v.union([v.null(), v.array(v.object({ cents: v.pipe(v.number(), v.minValue(0)) }))]),
+  })
+  const rows = listOf((id) => ({ cents: id === 5_000 ? -1 : 1 }))
+  expect((await check(schema, { rows })).paths).toEqual(['rows.5000.cents'])
+})
+
+it.each([
+  ['valibot', v.array(v.fallback(v.object({ a: v.number(), b: v.number() }), (bad) => bad?.issues?.length as never))],
+  ['zod 4', z4.array(z4.object({ a: z4.number(), b: z4.number() }).catch(({ issues }) => issues.length as never))],
+])('a function that recovers from issues gets all of them with %s', async (_name, schema) => {
+  const { value } = await check(
+    schema,
+    listOf(() => ({})),
+  )
+  expect(value).toEqual(listOf(() => 2))
+})
+
+it('a cycle that the schema does not list is counted only up to the limit', async () => {
+  let reads = 0
+  const customer = {
+    get orders() {
+      reads++
+      return [order]
+    },
+  }
+  const order = { lines: listOf((id) => ({ id }), 2_000), customer }
+  await check(v.object({}), order)
+  expect(reads).toBeLessThan(20)
 })
 
 it('valibot validates a valid long list once, also with an asynchronous check', async () => {
@@ -127,6 +178,30 @@ describe.each(ZODS)('with %s, the sample', (_name, z) => {
     ).toBeLessThan(100)
   })
 
+  it('runs no function of a default or a catch', async () => {
+    const runs = { default: 0, catch: 0 }
+    const cents = z
+      .string()
+      .transform(Number)
+      .pipe(z.number())
+      .catch(() => ++runs.catch)
+    const schema = z.array(z.object({ number: z.number().default(() => ++runs.default), cents }))
+    const { value } = await check(
+      schema,
+      listOf(() => ({ cents: '5' })),
+    )
+    expect(value).toEqual(listOf((id) => ({ number: id + 1, cents: 5 })))
+    expect(runs).toEqual({ default: COUNT, catch: 0 })
+  })
+
+  it('finds missing fields beside a field with a default', async () => {
+    const { count } = await check(
+      z.array(row.extend({ tax: z.number().default(0) })),
+      listOf(() => ({})),
+    )
+    expect([count > 0, count < 100]).toEqual([true, true])
+  })
+
   it('finds items that only fail a built-in check', async () => {
     expect(
       (
@@ -145,6 +220,18 @@ describe.each(ZODS)('with %s, the sample', (_name, z) => {
   const vector = z.union([z.array(z.number()).length(300), z.array(z.string()).length(300)])
   it.each([
     ['a transform fills its items', z.preprocess(fillFromFirst, z.array(row)), () => listOf((id) => ({ id }))],
+    [
+      'a transform renames its keys',
+      z.array(
+        z
+          .record(
+            z.string().transform((key) => key.toLowerCase()),
+            z.any(),
+          )
+          .pipe(row as never),
+      ),
+      () => listOf((id) => ({ ID: id, Unit: 'kg', Note: '' })),
+    ],
     ['a transform converts a field', z.array(z.object({ count })), () => listOf(() => ({ count: '1' }), 30_000)],
     ['a transform converts a default', z.array(z.object({ withDefault })), () => listOf(() => ({}), 30_000)],
     ['it has a minimum length', z.array(z.number()).min(30_000), () => listOf((id) => id, 30_000)],

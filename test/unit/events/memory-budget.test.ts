@@ -189,6 +189,16 @@ describe('dead letters', () => {
     expect(budgetOf(shop).used).toBe(0)
   })
 
+  it('pass a slow call of their hook through any free slot', async () => {
+    await start(4_096)
+    await failAll()
+    let calls = 0
+    shop.onDeadLetter(() => net.sleep(++calls === 1 ? 9_000 : 5))
+    for (const id of range(250)) void shop.publish(placed, id)
+    await net.advance(5_000)
+    expect(calls).toBe(250)
+  })
+
   it('make publish reject while they fill the memory budget', async () => {
     await start(4)
     await failAll()
