@@ -8,7 +8,7 @@
  */
 import { declaredCode, isRpcError, type RpcError } from '../base/errors.js'
 import { EVENTS_SERVICE } from '../base/names.js'
-import type { CallObserver, CallRequest, IncomingCall } from '../rpc/index.js'
+import type { CallListener, CallRequest, IncomingCall } from '../rpc/index.js'
 import { type Attributes, DurationHistogram, type DurationSink } from './histogram.js'
 
 /** Methods and pairs of pattern and group each have this limit, so that a pattern per user leaves room for methods. */
@@ -27,7 +27,7 @@ interface CallSinks {
   readonly processed?: DurationSink | undefined
 }
 
-export class CallSeries implements CallObserver {
+export class CallSeries implements CallListener {
   readonly #sinks: CallSinks
   readonly #onService: (service: string) => void
   readonly #isAdvertised: (name: MethodName) => boolean

@@ -81,13 +81,15 @@ async function* streamStats(
   const { clock, rpc } = sources
   const [served, made] = [new Percentiles(), new Percentiles()]
   const lag = new LoopLag(clock)
-  const stopServed = rpc.onServed((ms, call, error) => {
-    const { service, eventHandler } = call
-    const carriesEvent = service === EVENTS_SERVICE && eventHandler === undefined
-    if (hasRun(error) && !call.isUntimedStream(ms) && service !== NODE_MODULE && !carriesEvent) served.add(ms)
-  })
-  const stopMade = rpc.onCalled((ms, { service, stream, cast }) => {
-    if (stream !== true && !cast && service !== NODE_MODULE) made.add(ms)
+  const stopTiming = rpc.monitor.listen({
+    served(ms, call, error) {
+      const { service, group } = call
+      const carriesEvent = service === EVENTS_SERVICE && group === undefined
+      if (hasRun(error) && !call.isUntimedStream(ms) && service !== NODE_MODULE && !carriesEvent) served.add(ms)
+    },
+    called(ms, { service, stream, cast }) {
+      if (stream !== true && !cast && service !== NODE_MODULE) made.add(ms)
+    },
   })
   const traffic = withTraffic ? sources.traffic.tryOpen() : undefined
   const stopSignals = stopSignalsOf(currentCall())
@@ -113,8 +115,7 @@ async function* streamStats(
       yield stats
     }
   } finally {
-    stopServed()
-    stopMade()
+    stopTiming()
     traffic?.close()
     lag.close()
   }

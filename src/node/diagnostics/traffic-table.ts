@@ -3,7 +3,6 @@
  * table also keeps arbitrary names from crowding out the services that exist.
  */
 import { OTHER } from '../../metrics/call-series.js'
-import type { EndedWork, HandledCall } from '../../rpc/index.js'
 import { Percentiles } from './percentiles.js'
 import { type Durations, type Party, TRAFFIC_ROWS_MAX, type Traffic } from './traffic.js'
 
@@ -12,12 +11,29 @@ const NAMED_ROWS_MAX = 150
 /** The most rows for calls to methods that are not known to exist. */
 const UNKNOWN_ROWS_MAX = 50
 
-/** One call, or one event for one group. */
-interface EdgeSample extends Omit<EndedWork, 'from' | 'ms'> {
+/** An incoming call or a run of an event handler. */
+export interface ServedSample {
+  readonly method: string
+  readonly outcome: 'answered' | 'failed' | 'passed-on' | 'refused' | 'running'
+  readonly code?: string | undefined
+  /** Undefined for streams, long polls and refused calls, and for calls that started before the first reader. */
+  readonly ms: number | undefined
+  readonly ownMs: number
+}
+
+/** An outgoing call or a `publish` that has ended, unless `isRunning` is set. */
+export interface EndedWork {
   readonly from: Party
+  readonly ms: number | undefined
+  readonly isFailed: boolean
+  readonly code?: string | undefined
+  readonly isRunning?: boolean
+}
+
+/** One call, or one event for one group. */
+interface EdgeSample extends EndedWork {
   readonly to: Party
   readonly method: string
-  readonly ms: number | undefined
   /** Whether the method or the group is known to exist. */
   readonly isKnown: boolean
 }
@@ -84,20 +100,19 @@ export class TrafficTable {
   #unknownRows = 0
   #omitted = 0
 
-  addServed(by: Party, call: Omit<HandledCall, 'service' | 'group'>): void {
-    const { method, outcome, ms, ownMs } = call
+  addServed(by: Party, { method, outcome, code, ms, ownMs }: ServedSample, isUpload = false): void {
     const prefix = (outcome === 'running' ? 'running' : '') + keyOf(by)
     const row =
       this.#served.get(prefix + method) ?? this.#addRow(this.#served, prefix, method, (name) => new ServedRow(by, name))
     if (row === undefined) return
     if (outcome === 'refused') row.refused++
     else if (outcome !== 'running') row.count++
-    if (outcome !== 'answered') row.addCode(call.code)
+    if (outcome !== 'answered') row.addCode(code)
     if (outcome === 'failed' || outcome === 'passed-on') row.failed++
     if (outcome === 'passed-on') row.passedOn++
     if (ms === undefined) return
-    if (call.isUpload) row.uploads ??= { latency: new DurationSum(), own: new DurationSum() }
-    const { latency, own } = (call.isUpload && row.uploads) || row
+    if (isUpload) row.uploads ??= { latency: new DurationSum(), own: new DurationSum() }
+    const { latency, own } = (isUpload && row.uploads) || row
     latency.add(ms)
     own.add(ownMs)
   }

@@ -8,7 +8,7 @@ import type { Attempt, CallRequest } from '../../../src/rpc/api/call-request.js'
 import type { Candidate, Directory } from '../../../src/rpc/api/directory.js'
 import { HealthTable } from '../../../src/rpc/balancing/health-table.js'
 import type { MethodHealth } from '../../../src/rpc/balancing/method-health.js'
-import { CallInstrumentation } from '../../../src/rpc/calls/call-instrumentation.js'
+import { CallMonitor } from '../../../src/rpc/call-monitor.js'
 import { Calls, type CallsOptions } from '../../../src/rpc/calls/calls.js'
 import { UnreachableNodes } from '../../../src/rpc/channel/unreachable-nodes.js'
 import { runInCall } from '../../../src/rpc/serving/current-call.js'
@@ -136,7 +136,7 @@ export function newCaller({
     random: Math.random,
     clock,
     serialize,
-    instrumentation: new CallInstrumentation(now, undefined),
+    monitor: new CallMonitor({ serve() {} }, now),
     ...parts,
   })
 }
