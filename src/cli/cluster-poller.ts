@@ -68,7 +68,9 @@ export class ClusterPoller {
 
   /** Adds the report of a node to each history. */
   async fetchReport(name: string, signal: AbortSignal, histories: readonly History[] = [this.problems]): Promise<void> {
-    const asked = this.#client.rpc().then((rpc) => rpc.callCb(NODE_MODULE, 'report', [], { nodes: [name], signal }))
+    const asked = this.#client
+      .rpc()
+      .then((rpc) => rpc.calls.callCb(NODE_MODULE, 'report', [], { nodes: [name], signal }))
     // The history is optional, because `authorize` may refuse the call.
     const report = await asked.then(tryParseReport, () => undefined)
     if (report !== undefined) for (const history of histories) history.handleReport(report, systemClock.monotonicMs())

@@ -50,7 +50,7 @@ export async function callControl<Name extends keyof Control>(
 ): Promise<NodeResult<ReturnType<Control[Name]>>> {
   const headers = operatorToken !== undefined && needsOperator(method) ? { [OPERATOR_TOKEN_HEADER]: operatorToken } : {}
   try {
-    const value = await rpc.callCb(NODE_MODULE, method, args, { nodes: [node], timeout: timeoutMs, headers })
+    const value = await rpc.calls.callCb(NODE_MODULE, method, args, { nodes: [node], timeout: timeoutMs, headers })
     return { node, value: value as ReturnType<Control[Name]> }
   } catch (error) {
     return { node, error: failureOf(error) }

@@ -212,7 +212,7 @@ export class StatsBoard {
     const request = { traffic: this.#options.traffic ?? true }
     let errors = { isDue: true, notBefore: 0 }
     try {
-      for await (const response of this.#rpc.streamCb(NODE_MODULE, 'figures', [INTERVAL_MS, request], options)) {
+      for await (const response of this.#rpc.calls.streamCb(NODE_MODULE, 'figures', [INTERVAL_MS, request], options)) {
         const [stats, at] = [parseStats(response), systemClock.monotonicMs()]
         // The first sample after a stall covers the whole stall.
         const spanMs = Math.max(INTERVAL_MS, at - subscription.updatedAt)
@@ -243,7 +243,7 @@ export class StatsBoard {
     const askedAt = systemClock.monotonicMs()
     const options = { nodes: [name], timeout: RETRY_MS, signal: this.#signal }
     // A failure also shows up on the stream.
-    const response: unknown = await this.#rpc.callCb(NODE_MODULE, 'recent', [], options).catch(() => [])
+    const response: unknown = await this.#rpc.calls.callCb(NODE_MODULE, 'recent', [], options).catch(() => [])
     const steps = Array.isArray(response) ? response.slice(-HISTORY_MS / STEP_MS) : []
     // Timestamps are derived from the position in the list, because the node's clock may be wrong.
     const history = steps.flatMap((step, index) => {

@@ -162,7 +162,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
       },
     ],
   })
-  rpc.watchExpiry()
+  rpc.expiry?.start()
   const requestedAt = clock.wallMs()
   await cluster.refresh().catch(async (error: unknown) => {
     await Promise.all([rpc.close(), cluster.close()])
@@ -198,7 +198,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     return calls.close(drainEndsAt && Math.max(0, drainEndsAt - clock.monotonicMs()))
   }
   const client: Client = {
-    stub: rpc.stub.bind(rpc) as Client['stub'],
+    stub: rpc.calls.stub.bind(rpc.calls) as Client['stub'],
     waitForServices: (services, limits = {}) => {
       tlsFiles?.check()
       return suppressClosedOnExit(client, () => waiter.wait(services, limits))

@@ -18,14 +18,14 @@ export async function inspect(
 ): Promise<NodeInspection | RpcError> {
   const options = { nodes, timeout, ...(nodes !== undefined && { idempotent: true, hedge: HEDGE_MS }) }
   try {
-    const answer = (await rpc.callCb(NODE_MODULE, 'inspect', [], options)) as NodeInspection
+    const answer = (await rpc.calls.callCb(NODE_MODULE, 'inspect', [], options)) as NodeInspection
     // Middleware of the node may have wrapped or redacted the answer.
     const isReadable = typeof answer?.bootId === 'string' && Object.values(answer.services ?? [0]).every(isInstanceList)
     return isReadable ? answer : new RpcError('REMOTE', 'the list of services is unreadable', { executed: 'yes' })
   } catch (error) {
     return error as RpcError
   } finally {
-    rpc.renewConnections()
+    rpc.peers.renewConnections()
   }
 }
 

@@ -25,7 +25,7 @@ import { NO_GROUP } from './subscriptions/pattern-tree.js'
 import type { SubscriptionIndex } from './subscriptions/subscription-index.js'
 
 interface SenderParts extends MemberChoiceParts {
-  readonly rpc: Pick<Rpc, 'callCb' | 'codec'>
+  readonly rpc: Pick<Rpc, 'calls' | 'codec'>
   readonly clock: Clock
   readonly index: SubscriptionIndex
   readonly drops: DropCounter

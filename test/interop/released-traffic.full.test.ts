@@ -73,7 +73,7 @@ it.skipIf(!isInHistory('1.8.0'))('the service map counts the running calls of bo
   await vi.waitFor(() => expect(hold).toHaveBeenCalled(), 20_000)
 
   const members = node.members()
-  const client = { members, live: members, rpc: async () => node }
+  const client = { members, live: members, rpc: async () => ({ calls: node }) }
   const board = await StatsBoard.open(client as unknown as ClusterClient, stop.signal)
   const instances = ['front', 'old'].flatMap((service) => node.getInstances(service))
   await vi.waitFor(async () => {

@@ -43,7 +43,7 @@ export async function bench(client: ClusterClient, screen: Screen, settings: Ben
   const measured: Measurement[] = []
   for (const { name } of client.live) {
     if (screen.signal.aborted) break
-    measured.push(await measureCalls(rpc, name, { ...settings, signal: screen.signal }))
+    measured.push(await measureCalls(rpc.calls, name, { ...settings, signal: screen.signal }))
   }
   const { joinEnv } = settings
   const failed = measured.filter(({ error }) => error !== undefined)
@@ -106,7 +106,7 @@ function describe({ answered, p50Ms, p99Ms, callsPerSecond, joinMs, leaveMs }: S
 
 /** Measures sequential calls to one node, and then concurrent calls. An aborted signal ends the measurement early. */
 export async function measureCalls(
-  caller: Pick<Rpc, 'callCb'>,
+  caller: Pick<Rpc['calls'], 'callCb'>,
   node: string,
   { calls, timeoutMs, signal }: Pick<BenchSettings, 'calls' | 'timeoutMs'> & { readonly signal: AbortSignal },
 ): Promise<Measurement> {

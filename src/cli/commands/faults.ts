@@ -74,7 +74,7 @@ async function read({ screen, settings }: Context, rpc: Rpc, subscription: Subsc
   // With `onEnd`, a drain ends the stream without an error.
   const options = { nodes: [node], timeout, signal: screen.signal, onEnd: () => {} }
   try {
-    for await (const item of rpc.streamCb(NODE_MODULE, 'faults', [count], options)) {
+    for await (const item of rpc.calls.streamCb(NODE_MODULE, 'faults', [count], options)) {
       const batch = item as FaultBatch
       if (batch.missed > 0)
         screen.note(

@@ -23,7 +23,7 @@ export async function showRuns(
   { json, now, timeoutMs }: ListingOptions & { readonly timeoutMs: number },
 ): Promise<void> {
   const rpc = await client.rpc()
-  const answers = await rpc.callCbAll(ONCE_SERVICE, 'jobs', [], { timeout: timeoutMs, signal: screen.signal })
+  const answers = await rpc.calls.callCbAll(ONCE_SERVICE, 'jobs', [], { timeout: timeoutMs, signal: screen.signal })
   const refusals = answers.flatMap((answer) => ('error' in answer ? [`${answer.node}: ${answer.error.message}`] : []))
   if (answers.length > 0 && refusals.length === answers.length)
     throw new CliError('failed', `no node reported its runs; ${refusals[0]}`)

@@ -25,7 +25,7 @@ import type { EventRecord } from './adoption.js'
 import type { HeldEntry, HeldEvents } from './held-events.js'
 
 export interface EventTransferParts {
-  readonly rpc: Pick<Rpc, 'callCb' | 'codec'>
+  readonly rpc: Pick<Rpc, 'calls' | 'codec'>
   readonly clock: Clock
   readonly random: Random
   /** Returns the names of the other shoal nodes that are alive or suspected. */
@@ -278,7 +278,7 @@ export class EventTransfer {
     const options = { nodes: [node], timeout: Math.max(1, Math.min(timeoutMs, this.#leftMs(run))) }
     try {
       // `leave` may have been called by a handler, whose deadline and headers must not apply here.
-      const reply = await inIsolatedContext(() => this.#parts.rpc.callCb(EVENTS_SERVICE, method, args(), options))
+      const reply = await inIsolatedContext(() => this.#parts.rpc.calls.callCb(EVENTS_SERVICE, method, args(), options))
       run.timeouts.delete(node)
       if (Number.isSafeInteger(reply) && (reply as number) >= 0) return reply as number
       exclude(run, node)

@@ -22,11 +22,11 @@ const QUEUES_MAX = 100
 const MEMBERS_MAX = 16
 
 export class TurnRequests {
-  readonly #rpc: Pick<Rpc, 'callCb'>
+  readonly #rpc: Pick<Rpc, 'calls'>
   /** The nodes at which each queue is waiting. */
   readonly #pending = new Map<WaitingQueue, Set<string>>()
 
-  constructor(rpc: Pick<Rpc, 'callCb'>) {
+  constructor(rpc: Pick<Rpc, 'calls'>) {
     this.#rpc = rpc
   }
 
@@ -63,6 +63,8 @@ export class TurnRequests {
     headers?: Headers,
   ): Promise<unknown> {
     const options = { nodes: [node], headers, timeout: method === 'awaitTurn' ? NO_TIMEOUT_MS : undefined }
-    return inIsolatedContext(() => this.#rpc.callCb(EVENTS_SERVICE, method, [event, group], options)).catch(() => false)
+    return inIsolatedContext(() => this.#rpc.calls.callCb(EVENTS_SERVICE, method, [event, group], options)).catch(
+      () => false,
+    )
   }
 }

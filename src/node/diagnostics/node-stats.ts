@@ -72,8 +72,8 @@ export function snapshotCounters({ clock, rpc }: CounterSources): CounterSnapsho
   return {
     at: clock.monotonicMs(),
     served: { ...sumOf(rpc.services.counters.all().filter(isApplicationCall)), refused },
-    made: sumOf(rpc.counters.all().filter(isApplicationCall)),
-    failedStreams: rpc.counters.failedStreams,
+    made: sumOf(rpc.calls.counters.all().filter(isApplicationCall)),
+    failedStreams: rpc.calls.counters.failedStreams,
     loop: loopTimes(),
   }
 }

@@ -116,7 +116,7 @@ export class StatsHistory {
     const reading = snapshotCounters(this.#sources)
     const stats = { ...statsBetween(this.#latest, reading, this.#sources), loopLagMs: Math.max(0, lateMs) }
     const counts = new Map(
-      [...rpc.services.counters.all(), ...rpc.counters.all()].map((tally) => [tally, countsOf(tally)]),
+      [...rpc.services.counters.all(), ...rpc.calls.counters.all()].map((tally) => [tally, countsOf(tally)]),
     )
     this.#latest = reading
     if (this.#samples.push({ reading, counts, stats }) > INTERVALS + 1) this.#samples.shift()

@@ -37,7 +37,7 @@ export interface UnfinishedCalls {
 
 interface UnfinishedSources {
   readonly clock: Clock
-  readonly rpc: Pick<Rpc, 'incomingCalls' | 'queuedCalls'>
+  readonly rpc: Pick<Rpc, 'incomingCalls' | 'calls'>
   readonly events: Pick<Events, 'groups'>
 }
 
@@ -67,7 +67,7 @@ export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): Unfi
       countKey(row, call, keyCounts)
     }
   }
-  for (const { service, method, parent } of rpc.queuedCalls()) {
+  for (const { service, method, parent } of rpc.calls.queued()) {
     if (!isBuiltIn(service)) rowOf({ kind: 'service', name: service, method, from: callerOf(parent) }).waiting++
   }
   // An idle member has a row too, which shows that the events that other members refuse are not lost.

@@ -78,7 +78,7 @@ export class RecordHandover {
       for (let node = candidates.shift(); node !== undefined; node = candidates.shift()) {
         const options = { nodes: [node], timeout: HANDOVER_TIMEOUT_MS, idempotent: true }
         try {
-          if (await rpc.call(NODE_MODULE, 'handOver', [service, set.all(clock.now())], options)) return true
+          if (await rpc.calls.call(NODE_MODULE, 'handOver', [service, set.all(clock.now())], options)) return true
         } catch (error) {
           if (isShoalError(error, 'UNAUTHORIZED')) refusal = error
         }
@@ -101,7 +101,7 @@ export class RecordHandover {
     const results = await Promise.allSettled(
       holders
         .slice(0, CANDIDATES_MAX)
-        .map((node) => rpc.call(NODE_MODULE, 'inherit', [service], { nodes: [node], timeout, idempotent: true })),
+        .map((node) => rpc.calls.call(NODE_MODULE, 'inherit', [service], { nodes: [node], timeout, idempotent: true })),
     )
     const [first] = results
     if (first?.status === 'rejected' && results.every(({ status }) => status === 'rejected'))

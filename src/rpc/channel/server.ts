@@ -44,7 +44,7 @@ export interface RpcServerStats {
 const KEEP_ALIVE_MS = 30_000
 
 export class RpcServer {
-  /** @internal Set when a node connects, because idle connections do not stay open. */
+  /** Set when a node connects, because idle connections do not stay open. Reset it after a change of address. */
   wasReached = false
   readonly #options: RpcServerOptions
   readonly #context: ChannelContext
@@ -117,6 +117,7 @@ export class RpcServer {
     })
   }
 
+  /** Whether a node is connected to the RPC port, or has connected since `wasReached` was reset. */
   isReached(): boolean {
     return this.wasReached || Array.from(this.#connections).some(({ value }) => value.isFromNode)
   }

@@ -62,28 +62,28 @@ describe.each([
     const kinds: readonly (() => Promise<readonly [got: unknown, expected: unknown]>)[] = [
       async () => {
         const bytes = new Uint8Array(randomInt(random, 400_000)).fill(5)
-        const back = (await caller.callCb('s', 'later', [bytes], { timeout })) as Uint8Array
+        const back = (await caller.calls.callCb('s', 'later', [bytes], { timeout })) as Uint8Array
         return [Buffer.compare(back, bytes), 0]
       },
       async () => {
         const length = randomInt(random, 200_000)
-        return [((await caller.callCb('s', 'big', [length], { timeout })) as string).length, length]
+        return [((await caller.calls.callCb('s', 'big', [length], { timeout })) as string).length, length]
       },
       async () => {
         const [count, length] = [randomInt(random, 200), randomInt(random, 20_000)]
-        const items = caller.streamCb('s', 'items', [count, length], { timeout })
+        const items = caller.calls.streamCb('s', 'items', [count, length], { timeout })
         return [await lengths(items), `${count} items, ${count * length}`]
       },
       async () => {
         const [count, length] = [randomInt(random, 100), randomInt(random, 20_000)]
-        const items = caller.streamCb('s', 'twice', [numbered(count, length)], { timeout })
+        const items = caller.calls.streamCb('s', 'twice', [numbered(count, length)], { timeout })
         return [await lengths(items), `${count} items, ${count * length * 2}`]
       },
       async () => {
         const count = randomInt(random, 300)
-        return [await caller.callCb('s', 'count', [numbered(count, 3_000)], { timeout }), count]
+        return [await caller.calls.callCb('s', 'count', [numbered(count, 3_000)], { timeout }), count]
       },
-      async () => [await caller.callCb('s', 'later', ['small'], { timeout }), 'small'],
+      async () => [await caller.calls.callCb('s', 'later', ['small'], { timeout }), 'small'],
     ]
     let left = CALLS
     const lane = async (): Promise<void> => {
@@ -94,7 +94,7 @@ describe.each([
     }
     try {
       await Promise.all(Array.from({ length: LANES }, lane))
-      const all = Array.from({ length: 10_000 }, (_, i) => caller.callCb('s', 'later', [i], { timeout }))
+      const all = Array.from({ length: 10_000 }, (_, i) => caller.calls.callCb('s', 'later', [i], { timeout }))
       expect(await Promise.all(all)).toEqual(all.map((_, i) => i))
       expect(callee.stats().handlers.inFlight).toBe(0)
       const { 'late-credit': _late, ...drops } = callee.stats().server.drops

@@ -70,23 +70,23 @@ interface Given {
 const users =
   (method: string, args: readonly unknown[] = [], options = {}): Make =>
   (caller) =>
-    caller.callCb('users', method, args, options)
+    caller.calls.callCb('users', method, args, options)
 const get = users('get')
 
 const overloaded: Make = async (caller) => {
-  void caller.callCb('users', 'wait', []).catch(() => {})
+  void caller.calls.callCb('users', 'wait', []).catch(() => {})
   // On a busy machine the deadline can pass during another attempt, which gives `maybe`, so the call is repeated.
   for (;;) {
-    const error = await rpcErrorOf(caller.callCb('users', 'get', [], { timeout: 400 }))
+    const error = await rpcErrorOf(caller.calls.callCb('users', 'get', [], { timeout: 400 }))
     if (error.code !== 'DEADLINE_EXCEEDED') throw error
   }
 }
 /** Lets a call time out while its handler runs. If a busy machine did not start the handler in time, it tries again. */
 async function timingOut(caller: Parameters<Make>[0], method: string, hasStarted: () => boolean): Promise<RpcError> {
   for (let timeout = 60; ; timeout *= 2) {
-    const error = await rpcErrorOf(caller.callCb('users', method, [], { timeout }))
+    const error = await rpcErrorOf(caller.calls.callCb('users', method, [], { timeout }))
     // Requests are read in order, so this reply shows that the callee has seen the first request.
-    await rpcErrorOf(caller.callCb('users', 'unknown', []))
+    await rpcErrorOf(caller.calls.callCb('users', 'unknown', []))
     if (hasStarted()) return error
   }
 }
@@ -100,7 +100,7 @@ const closed: Make = async (caller) => {
 
 /** Each case gives the expected code and `executed`. The handler must have run unless `executed` is 'no'. */
 const cases: readonly Case[] = [
-  ['unknown service', 'NOT_PROVIDED', 'no', (caller) => caller.callCb('other', 'get', [], { nodes: ['callee'] })],
+  ['unknown service', 'NOT_PROVIDED', 'no', (caller) => caller.calls.callCb('other', 'get', [], { nodes: ['callee'] })],
   ['unknown method', 'NO_METHOD', 'no', users('nope')],
   ['a method of Object', 'NO_METHOD', 'no', users('toString')],
   ['paused', 'UNAVAILABLE', 'no', get, { provided: { admission: () => 'unavailable' } }],
@@ -118,7 +118,7 @@ const cases: readonly Case[] = [
     { options: { local: 'clone' } },
   ],
   ['a result that cannot be serialized', 'REMOTE', 'yes', users('give'), { options: { local: 'clone' } }],
-  ['no instance', 'NO_INSTANCES', 'no', (caller) => caller.callCb('unheard', 'get', [])],
+  ['no instance', 'NO_INSTANCES', 'no', (caller) => caller.calls.callCb('unheard', 'get', [])],
   ['bad arguments', 'INVALID_ARGUMENT', 'no', users('get', 'x' as never)],
   ['the caller is closed', 'CLOSED', 'no', closed],
 ]
@@ -165,7 +165,7 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
       return never()
     }
     cluster.provide(callee, 'callee', { hang })
-    const failed = rpcErrorOf(caller.callCb('users', 'hang', [], { signal: controller.signal }))
+    const failed = rpcErrorOf(caller.calls.callCb('users', 'hang', [], { signal: controller.signal }))
     await started.opened
     controller.abort()
     expect(await failed).toMatchObject({ code: 'CANCELLED', executed: 'maybe' })
@@ -182,11 +182,11 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
     const get = async (): Promise<void> => {
       hasStarted = true
       await new Promise((resolve) => currentCall()?.signal.addEventListener('abort', resolve))
-      nested = await rpcErrorOf(caller.callCb('users', 'count', []))
+      nested = await rpcErrorOf(caller.calls.callCb('users', 'count', []))
       finished.open()
     }
     cluster.provide(callee, 'callee', { get, count: () => ++ran, connect: () => 1 })
-    await caller.callCb('users', 'connect', [])
+    await caller.calls.callCb('users', 'connect', [])
     expect(await timingOut(caller, 'get', () => hasStarted)).toMatchObject({ executed: 'maybe' })
     await finished.opened
     expect(nested).toMatchObject({ code: 'DEADLINE_EXCEEDED', executed: 'no' })
@@ -200,7 +200,7 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
         throw Object.assign(new RangeError('too far'), { code: 'E_FAR', data: { by: 3 } })
       },
     })
-    const error = await rpcErrorOf(caller.callCb('users', 'get', []))
+    const error = await rpcErrorOf(caller.calls.callCb('users', 'get', []))
     expect(error.node).toBe('callee')
     expect(error.remote).toEqual({ name: 'RangeError', message: 'too far', code: 'E_FAR', data: { by: 3 } })
   })
@@ -211,11 +211,11 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
     let ran = 0
     const get = async (): Promise<unknown> => {
       ran++
-      return caller.callCb('unheard', 'get', [])
+      return caller.calls.callCb('unheard', 'get', [])
     }
     cluster.provide(callee, 'callee', { get })
     cluster.provide(second, 'second', { get })
-    const failed = await rpcErrorOf(caller.remote('users', 'get', [], { idempotent: true, retryDelay: 1 }))
+    const failed = await rpcErrorOf(caller.calls.remote('users', 'get', [], { idempotent: true, retryDelay: 1 }))
     expect(failed).toMatchObject({ code: 'REMOTE', executed: 'yes', remote: { code: 'NO_INSTANCES' } })
     expect(ran).toBe(1)
   })
@@ -235,7 +235,7 @@ describe.each(['over the network', 'in the same process'])('executed %s', (where
         throw new Error('late trouble')
       }
       cluster.provide(callee, 'callee', { get })
-      expect(await caller.callCb('users', 'get', [], { timeout: 0 })).toBeUndefined()
+      expect(await caller.calls.callCb('users', 'get', [], { timeout: 0 })).toBeUndefined()
       await started.opened
       release.open()
     }
@@ -255,12 +255,12 @@ describe('executed when the connection fails', () => {
       return 'x'.repeat(length)
     }
     cluster.provide(callee, 'callee', { get })
-    const unsent = await rpcErrorOf(caller.callCb('users', 'get', ['x'.repeat(200_000)]))
+    const unsent = await rpcErrorOf(caller.calls.callCb('users', 'get', ['x'.repeat(200_000)]))
     expect(unsent).toMatchObject({ code: 'TOO_LARGE', executed: 'no' })
     expect(ran).toBe(0)
-    const unanswered = await rpcErrorOf(caller.callCb('users', 'get', [200_000]))
+    const unanswered = await rpcErrorOf(caller.calls.callCb('users', 'get', [200_000]))
     expect(unanswered).toMatchObject({ code: 'TOO_LARGE', executed: 'yes' })
-    expect(await caller.callCb('users', 'get', [3])).toBe('xxx')
+    expect(await caller.calls.callCb('users', 'get', [3])).toBe('xxx')
     expect([ran, callee.stats().server.connections.length]).toEqual([2, 1])
   })
 })
@@ -287,7 +287,7 @@ describe('failover over the network', () => {
       void rpc.close()
       return never()
     })
-    const result = caller.callCb('users', 'get', [], { idempotent })
+    const result = caller.calls.callCb('users', 'get', [], { idempotent })
     if (idempotent) expect(await result).toBe('from b')
     else expect(await rpcErrorOf(result)).toMatchObject({ code: 'CONNECTION_LOST', executed: 'maybe' })
     expect(ran).toEqual(idempotent ? ['a', 'b'] : ['a'])

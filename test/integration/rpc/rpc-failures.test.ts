@@ -244,7 +244,7 @@ async function failedDial(isRefused: boolean, end: string): Promise<string> {
   peer?.onConnection((socket) => socket.resetAndDestroy())
   const caller = callerOf(peer?.port ?? (await freePort()))
   try {
-    const failed = await outcomeOf(caller.callCb('test', 'get', [], { nodes: ['callee'] }))
+    const failed = await outcomeOf(caller.calls.callCb('test', 'get', [], { nodes: ['callee'] }))
     expect(failed).toBe(end)
     expect(caller.stats().peers).toMatchObject({ inFlight: 0, connections: 0 })
     return failed

@@ -47,7 +47,7 @@ export async function watchMap(net: TestNetwork, observer: ShoalNode, forMs = 3_
     get live() {
       return observer.members().filter(({ state }) => state === 'alive' || state === 'suspect')
     },
-    rpc: async () => observer,
+    rpc: async () => ({ calls: observer }),
   }
   const stop = new AbortController()
   const { monotonicMs } = systemClock

@@ -109,7 +109,7 @@ export async function simulate(seed: number, fault: Fault): Promise<Outcome> {
     get live() {
       return members().filter(({ state }) => state === 'alive' || state === 'suspect')
     },
-    rpc: async () => observer,
+    rpc: async () => ({ calls: observer }),
   }
   const board = await StatsBoard.open(client as unknown as ClusterClient, stop.signal)
   if (fault === 'frozen') await net.advance(1_500).then(() => net.freeze(victim))

@@ -136,11 +136,11 @@ export class CallScene {
   /** Fills the send buffer of the connection while the peer does not read. */
   async #fill(): Promise<void> {
     const options = { nodes: ['callee'], signal: this.#filler.signal }
-    await this.caller.callCb('test', 'ready', [], { ...options, timeout: 0 })
+    await this.caller.calls.callCb('test', 'ready', [], { ...options, timeout: 0 })
     await this.peer?.received(FrameKind.request)
     if (this.relay === undefined) this.peer?.socket.pause()
     else this.relay.stop()
-    this.caller.callCb('test', 'fill', [FILLER], options).catch(() => {}) // This call only fills the buffer.
+    this.caller.calls.callCb('test', 'fill', [FILLER], options).catch(() => {}) // This call only fills the buffer.
     let before = -1
     await until(
       'the connection is full',
@@ -157,14 +157,14 @@ export class CallScene {
 
   async #read(timeout: number): Promise<void> {
     const options = { nodes: ['callee'], timeout, signal: this.abort.signal }
-    for await (const _item of this.caller.streamCb('test', 'get', [], options)) this.#itemsRead++
+    for await (const _item of this.caller.calls.streamCb('test', 'get', [], options)) this.#itemsRead++
   }
 
   #call(timeout: number): Promise<unknown> {
     const { signal } = this.abort
     // The arguments are large enough to be fragmented when the request has to wait.
     const args = [new Uint8Array(this.peer === undefined ? 10 : 2 * FRAGMENT_BYTES)]
-    return this.caller.callCb('test', 'get', args, { nodes: ['callee'], timeout, signal })
+    return this.caller.calls.callCb('test', 'get', args, { nodes: ['callee'], timeout, signal })
   }
 }
 

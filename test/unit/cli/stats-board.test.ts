@@ -13,7 +13,11 @@ async function openBoard(callCb: () => Promise<unknown>, next: () => Promise<nev
   onTestFinished(() => void vi.useRealTimers())
   const members = Array.from({ length: 250 }, (_, n) => memberNamed(`web-${n}`, 'alive', {}))
   const streamCb = vi.fn(() => ({ [Symbol.asyncIterator]: () => ({ next }) }))
-  const client = { members, live: members, rpc: async () => ({ callCb, streamCb }) } as unknown as ClusterClient
+  const client = {
+    members,
+    live: members,
+    rpc: async () => ({ calls: { callCb, streamCb } }),
+  } as unknown as ClusterClient
   const board = await StatsBoard.open(client, new AbortController().signal)
   await vi.advanceTimersByTimeAsync(0)
   return { board, streamCb }

@@ -16,7 +16,7 @@ it('top keeps drawing its filtered rows with a warning while a poll hangs, and r
     live: members,
     source: { name: 'seed' },
     refresh: never,
-    rpc: async () => rpc,
+    rpc: async () => ({ calls: rpc }),
     instances: () => [],
     serviceEvents: () => [],
   } as unknown as ClusterClient

@@ -27,7 +27,7 @@ async function runTop(delayMs: number, timeoutMs?: number) {
       return members
     },
     source: { name: 'seed' },
-    rpc: async () => rpc,
+    rpc: async () => ({ calls: rpc }),
   } as unknown as ClusterClient
   const screen = recordingScreen()
   const startedAt = Date.now()

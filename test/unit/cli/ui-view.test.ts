@@ -183,7 +183,7 @@ it('fills the last minute from the history of a node, and tolerates a refused hi
       await new Promise(() => {})
     },
   }
-  const client = { members, live: members, rpc: async () => rpc } as unknown as ClusterClient
+  const client = { members, live: members, rpc: async () => ({ calls: rpc }) } as unknown as ClusterClient
   const board = await StatsBoard.open(client, new AbortController().signal)
   await until('all have answered', () => board.rows().every(({ samples, missing }) => samples?.length || missing))
   const { nodes, trend } = pageOf({ rows: board.rows() })

@@ -136,7 +136,7 @@ function call(port: number, concurrency: number): void {
     for (let i = 0; isCalling; i++) {
       const startedAt = performance.now()
       try {
-        const value = await caller.callCb(FLOOD.service, 'echo', [`${number}-${i}`], { timeout: 30_000 })
+        const value = await caller.calls.callCb(FLOOD.service, 'echo', [`${number}-${i}`], { timeout: 30_000 })
         if (value !== `${number}-${i}`) failures.push(`another answer: ${String(value)}`)
       } catch (error) {
         failures.push(String(error))

@@ -163,7 +163,7 @@ class Scenario {
 
   async call(method: string, args: readonly unknown[], options: object = {}): Promise<Ended> {
     const startedAt = this.pace.now()
-    const end = await this.caller.callCb('test', method, args, options).then(
+    const end = await this.caller.calls.callCb('test', method, args, options).then(
       (value) => String(value),
       ({ code, executed }: RpcError) => `${code} ${executed}`,
     )
@@ -347,7 +347,7 @@ describe('a connection that is slow to open', () => {
   it('may take that long for calls to all instances, with two unreachable instances, and for hedged calls', async () => {
     const callees = Array.from({ length: 40 }, (_, i) => `callee-${i}`)
     const all = await Scenario.with(callees, far)
-    const results = await all.run(all.caller.callCbAll('test', 'who', ['all']))
+    const results = await all.run(all.caller.calls.callCbAll('test', 'who', ['all']))
     expect(results.filter(({ ok }) => !ok)).toEqual([])
     for (const options of [{}, { idempotent: true, hedge: 100 }]) {
       const cut = await Scenario.with(['b', 'c'])
