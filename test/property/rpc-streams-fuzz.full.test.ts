@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
-import { findInput } from '../../src/rpc/api/user-streams.js'
+import { findInput } from '../../src/rpc/streams/user-streams.js'
 import { FrameKind, MORE_FLAG } from '../../src/rpc/wire/frame.js'
 import { creditBody, SessionPair } from '../support/rpc/session-pair.js'
 import { TEST_SEED } from '../support/suite-size.js'

@@ -7,7 +7,7 @@
 import { captureContext } from '../../base/async-context.js'
 import { ShoalError } from '../../base/errors.js'
 import { isBuiltIn } from '../../base/names.js'
-import { closeUnusedStreams } from '../api/user-streams.js'
+import { closeUnusedStreams } from '../streams/user-streams.js'
 import type { MiddlewareContext } from './call-context.js'
 
 /** One middleware. `await next()` runs the rest of the call and returns its result. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { RpcError } from '../../../../src/base/errors.js'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { CallerSlots } from '../../../../src/rpc/serving/capacity.js'
+import { CallerSlots } from '../../../../src/rpc/serving/admission/capacity.js'
 import type { CallServer } from '../../../../src/rpc/serving/incoming-call.js'
 import { encodeGoingAway } from '../../../../src/rpc/wire/envelope.js'
 import { FrameKind } from '../../../../src/rpc/wire/frame.js'

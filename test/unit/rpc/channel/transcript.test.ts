@@ -3,9 +3,9 @@
  */
 import { describe, expect, it } from 'vitest'
 import { RpcError } from '../../../../src/base/errors.js'
-import { findInput } from '../../../../src/rpc/api/user-streams.js'
 import type { RemoteAttempt } from '../../../../src/rpc/channel/attempt.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
+import { findInput } from '../../../../src/rpc/streams/user-streams.js'
 import { FrameKind, isKnownKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
 import { readTranscript, Transcript, unpacked } from '../../../support/rpc/rpc-transcript.js'
 import { outcomeOf, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'

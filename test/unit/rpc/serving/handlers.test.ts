@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import type { StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
 import type { Admission, Provided } from '../../../../src/rpc/index.js'
-import { CallerSlots } from '../../../../src/rpc/serving/capacity.js'
+import { CallerSlots } from '../../../../src/rpc/serving/admission/capacity.js'
 import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
 import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
 import { endOf, type Serving, serving } from '../../../support/rpc/serving.js'

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { RpcError } from '../../../../src/base/errors.js'
-import { findInput } from '../../../../src/rpc/api/user-streams.js'
 import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
 import { ITEMS_WINDOW, windowFor } from '../../../../src/rpc/streams/stream-window.js'
+import { findInput } from '../../../../src/rpc/streams/user-streams.js'
 import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
 import { creditBody, outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.js'
 

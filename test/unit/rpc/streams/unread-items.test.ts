@@ -2,8 +2,8 @@
  * Tests the memory limits for received items that have not been read, and what happens to a stream that exceeds them.
  */
 import { describe, expect, it } from 'vitest'
-import { findInput } from '../../../../src/rpc/api/user-streams.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
+import { findInput } from '../../../../src/rpc/streams/user-streams.js'
 import { FrameKind } from '../../../../src/rpc/wire/frame.js'
 import { outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.js'
 

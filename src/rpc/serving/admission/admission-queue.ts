@@ -8,16 +8,16 @@
  *   exceeds its queue budget is shed, and an overloaded queue starts its newest call first (adaptive LIFO). Calls of a cheap
  *   method overtake the others before they would be shed (`cheap-calls.ts`).
  */
-import { captureContext } from '../../base/async-context.js'
-import type { Clock } from '../../base/clock.js'
-import type { Deadlines } from '../../base/deadlines.js'
-import type { RpcError } from '../../base/errors.js'
-import { LinkedList } from '../../base/linked-list.js'
-import { TaskBatcher } from '../../base/task-batcher.js'
+import { captureContext } from '../../../base/async-context.js'
+import type { Clock } from '../../../base/clock.js'
+import type { Deadlines } from '../../../base/deadlines.js'
+import type { RpcError } from '../../../base/errors.js'
+import { LinkedList } from '../../../base/linked-list.js'
+import { TaskBatcher } from '../../../base/task-batcher.js'
+import type { CallServer, IncomingCall, LoopShare, QueueEntry } from '../incoming-call.js'
+import type { CallableService } from '../provided.js'
 import { type Capacity, type Load, slotsFor } from './capacity.js'
 import { CheapCalls } from './cheap-calls.js'
-import type { CallServer, IncomingCall, LoopShare, QueueEntry } from './incoming-call.js'
-import type { CallableService } from './provided.js'
 import { QueueBudget } from './queue-budget.js'
 
 /** The most one-way calls that are queued for one limit. Further one-way calls are dropped. */

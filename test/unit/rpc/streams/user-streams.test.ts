@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline'
 import { PassThrough, Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { defineService, method, RpcError, type ShoalNode, stream } from '../../../../src/index.js'
-import { openStream } from '../../../../src/rpc/api/user-streams.js'
+import { openStream } from '../../../../src/rpc/streams/user-streams.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
 type Chunks = AsyncIterable<string | Uint8Array>

@@ -1,7 +1,7 @@
 /** Charges the arguments of an incoming call to the memory budget, from its arrival until its handler returns. */
-import { CHARGED_ABOVE_BYTES, type MemoryBudget } from '../../base/memory-budget.js'
-import type { PayloadCodec } from '../codec/codec.js'
-import type { IncomingCall } from './incoming-call.js'
+import { CHARGED_ABOVE_BYTES, type MemoryBudget } from '../../../base/memory-budget.js'
+import type { PayloadCodec } from '../../codec/codec.js'
+import type { IncomingCall } from '../incoming-call.js'
 
 /** What other processes may make one method or subscriber hold, however much memory there is. */
 const REMOTE_BYTES_MAX = 2 ** 30

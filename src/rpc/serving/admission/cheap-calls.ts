@@ -3,9 +3,9 @@
  * has lately used much less of the loop than another method with queued calls. A method that overtakes too often stops
  * being cheap, so it cannot starve the others.
  */
-import { LinkedList } from '../../base/linked-list.js'
-import type { IncomingCall, MethodQueue } from './incoming-call.js'
-import type { CallableService } from './provided.js'
+import { LinkedList } from '../../../base/linked-list.js'
+import type { IncomingCall, MethodQueue } from '../incoming-call.js'
+import type { CallableService } from '../provided.js'
 
 /** A cheap method has used less than this share of the time of the most expensive method. */
 const CHEAP_SHARE = 1 / 2

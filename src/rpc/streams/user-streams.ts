@@ -17,7 +17,7 @@ import { captureContext } from '../../base/async-context.js'
 import type { Clock } from '../../base/clock.js'
 import { invalidArgument, RpcError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
-import type { CallRequest, InputArgument } from './call-request.js'
+import type { CallRequest, InputArgument } from '../api/call-request.js'
 import { EarlyItems } from './early-items.js'
 import { EmittedItems } from './emitted-items.js'
 import {

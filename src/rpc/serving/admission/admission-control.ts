@@ -2,24 +2,24 @@
  * Decides whether an incoming call starts, is queued or is refused, and keeps the concurrency slots of the calls that
  * it admits. It checks the service and the method first, then load shedding, and then the fixed limits.
  */
-import { withoutStack } from '../../base/error-values.js'
-import { isRpcError, type OverloadLimit, RpcError } from '../../base/errors.js'
-import { DebugLog } from '../../base/log.js'
-import { WITH_A_STREAM } from '../../base/message-phrases.js'
-import { describe } from '../../base/names.js'
-import { isCompatible } from '../../base/versions.js'
-import { BUSY_KEY } from '../api/call-failure.js'
-import { nameOf } from '../api/call-request.js'
+import { withoutStack } from '../../../base/error-values.js'
+import { isRpcError, type OverloadLimit, RpcError } from '../../../base/errors.js'
+import { DebugLog } from '../../../base/log.js'
+import { WITH_A_STREAM } from '../../../base/message-phrases.js'
+import { describe } from '../../../base/names.js'
+import { isCompatible } from '../../../base/versions.js'
+import { BUSY_KEY } from '../../api/call-failure.js'
+import { nameOf } from '../../api/call-request.js'
+import type { Denial } from '../authorization.js'
+import { CallWaits } from '../call-waits.js'
+import type { CallServer, IncomingCall } from '../incoming-call.js'
+import type { AnyFunction } from '../methods.js'
+import type { CallableService } from '../provided.js'
 import type { Ending } from './adaptive-limit.js'
 import { AdmissionQueue, type AdmissionQueueOptions } from './admission-queue.js'
-import type { Denial } from './authorization.js'
 import type { KeyLoad } from './busy-keys.js'
-import { CallWaits } from './call-waits.js'
 import { type Capacity, capacityProblem, exceedsLimit, Load, type MethodSlots } from './capacity.js'
-import type { CallServer, IncomingCall } from './incoming-call.js'
 import { LowPriorityLimit } from './low-priority-limit.js'
-import type { AnyFunction } from './methods.js'
-import type { CallableService } from './provided.js'
 
 /** A handler that ends this close to its deadline was ended by the deadline. */
 const CUT_SHORT_MS = 10

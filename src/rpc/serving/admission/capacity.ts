@@ -3,10 +3,11 @@
  * The last eighth of the slots is reserved for connections that use less than their fair share, so that one caller
  * cannot take them all. Calls with low priority leave an eighth of the slots to other calls.
  */
+
+import { FinishedCalls } from '../finished-calls.js'
 import { AdaptiveLimit } from './adaptive-limit.js'
 import { Backlog } from './backlog.js'
 import { BusyKeys } from './busy-keys.js'
-import { FinishedCalls } from './finished-calls.js'
 
 /** A fixed concurrency limit, and the calls that count toward it. */
 export interface Capacity {
