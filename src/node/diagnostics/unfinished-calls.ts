@@ -60,7 +60,7 @@ export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): Unfi
   const keyCounts: KeyCounts = new Map()
   for (const call of rpc.incomingCalls()) {
     if (call.group === undefined && isBuiltIn(call.service)) continue
-    if (call.waiting?.slot !== undefined) rowOf(targetOf(call)).waiting++
+    if (call.ticket.waiting?.slot !== undefined) rowOf(targetOf(call)).waiting++
     else if (call.provided !== undefined) {
       const row = rowOf(targetOf(call))
       addRunning(row, call, now)
@@ -92,7 +92,7 @@ function callerOf(handler: IncomingCall | undefined): Party {
 
 function addRunning(row: Row, call: IncomingCall, now: number): void {
   const finished = call.finishedCalls
-  const ageMs = now - (call.lookedAt ?? now)
+  const ageMs = now - (call.ticket.checkedAt ?? now)
   const quietMs = row.running++ === 0 ? ageMs : row.quietMs
   row.oldestMs = Math.max(row.oldestMs ?? 0, ageMs)
   row.fullLimit ??= fullLimitOf(call)
@@ -114,9 +114,9 @@ function countKey(row: Row, { keyHash, output, watchesDrain }: IncomingCall, key
   row.busiestKeyCalls = Math.max(row.busiestKeyCalls ?? 0, count)
 }
 
-function fullLimitOf({ source: { subscriber }, methodLoad, provided }: IncomingCall): Row['fullLimit'] {
+function fullLimitOf({ source: { subscriber }, ticket, provided }: IncomingCall): Row['fullLimit'] {
   if (subscriber !== undefined) return subscriber.load.count === subscriber.maxInFlight ? 'own' : null
-  if (isFull(methodLoad?.capacity)) return 'own'
+  if (isFull(ticket.methodLoad?.capacity)) return 'own'
   return isFull(provided) ? 'service' : null
 }
 

@@ -2,7 +2,7 @@
 
 interface EndedCall {
   readonly handler: unknown
-  readonly lookedAt: number | undefined
+  readonly ticket: { readonly checkedAt: number | undefined }
   isCancelled(): boolean
   isFinished(): boolean
 }
@@ -18,7 +18,7 @@ export class FinishedCalls {
   /** Records a handler that has returned or sent its first item. Ignores a handler that never ran or is overdue. */
   record(call: EndedCall, now: number): void {
     if (call.handler === undefined || (call.isCancelled() && !call.isFinished())) return
-    this.slowestMs = Math.max(this.slowestMs, now - (call.lookedAt ?? now))
+    this.slowestMs = Math.max(this.slowestMs, now - (call.ticket.checkedAt ?? now))
     this.lastAt = now
     this.refusedSince = 0
   }

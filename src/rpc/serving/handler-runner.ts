@@ -329,8 +329,8 @@ function schemaProblem(thrown: unknown, listed: Listed | undefined): string | un
  * that an idempotent call fails over. An error that a contract lists is an answer.
  */
 function isCutOffByStopHook(call: IncomingCall, thrown: unknown, { code }: RemoteFailure): boolean {
-  const { provided, method, cast, hasSentItem, lookedAt = 0 } = call
-  if (provided?.hasStoppedSince?.(lookedAt) !== true || cast || hasSentItem) return false
+  const { provided, method, cast, hasSentItem, ticket } = call
+  if (provided?.hasStoppedSince?.(ticket.checkedAt ?? 0) !== true || cast || hasSentItem) return false
   const isListed = isDeclared(thrown) || Object.hasOwn(provided.errors ?? {}, String(code))
   return !isListed && provided.record.announced?.get(method)?.idempotent === true
 }

@@ -1,13 +1,12 @@
 /** Copies the values of local calls through the codec, so that they are changed or refused as in a remote call. */
 import { RpcError } from '../../base/errors.js'
 import type { CallRequest, Outcome } from '../api/call-request.js'
-import { codecForPeer, type PayloadCodec } from '../codec/codec.js'
+import { codecForPeer, decodedSize, type PayloadCodec } from '../codec/codec.js'
 import { remoteFailureFromPayload, remoteFailureToPayload } from '../codec/remote-payload.js'
 import { argumentsError } from '../codec/serialized-arguments.js'
 import { SizeLimitError, sendError } from '../codec/values.js'
 import { closeStreams } from '../streams/user-streams.js'
 import { FRAME_BYTES_MAX } from '../wire/limits.js'
-import { decodedSize } from './admission/argument-memory.js'
 import type { IncomingCall } from './incoming-call.js'
 
 export class LocalCopy {

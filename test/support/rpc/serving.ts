@@ -67,7 +67,10 @@ export class Serving {
   }
 
   /** Delivers the call `users.get('42')` from the node 'web', with a deadline at 1,000. */
-  readonly begin = (changes: Partial<IncomingCall> = {}): RemoteCall => {
+  readonly begin = ({
+    servedAt,
+    ...changes
+  }: Partial<IncomingCall> & { readonly servedAt?: number } = {}): RemoteCall => {
     const outcomes: Outcome[] = []
     let resolveOutcome = (_outcome: Outcome): void => {}
     const answer = new Promise<Outcome>((resolve) => {
@@ -78,7 +81,7 @@ export class Serving {
       resolveOutcome(outcome)
     }
     const call = servedCall(changes, { settled, end: (ended, reason) => ended.end(reason) })
-    this.services.serve(call, changes.lookedAt)
+    this.services.serve(call, servedAt)
     answer.catch(() => {}) // A test may check only the outcomes.
     return { outcomes, answer, end: (reason) => call.end(reason) }
   }

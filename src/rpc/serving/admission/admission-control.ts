@@ -1,10 +1,12 @@
 /**
  * Decides whether an incoming call starts, is queued or is refused, and keeps the concurrency slots of the calls that
- * it admits. It checks the service and the method first, then load shedding, and then the fixed limits.
+ * it admits. It checks the memory budget first, then the service and the method, load shedding, and the fixed limits.
  */
+
 import { withoutStack } from '../../../base/error-values.js'
 import { isRpcError, type OverloadLimit, RpcError } from '../../../base/errors.js'
 import { DebugLog } from '../../../base/log.js'
+import type { MemoryBudget } from '../../../base/memory-budget.js'
 import { WITH_A_STREAM } from '../../../base/message-phrases.js'
 import { describe } from '../../../base/names.js'
 import { isCompatible } from '../../../base/versions.js'
@@ -17,6 +19,7 @@ import type { AnyFunction } from '../methods.js'
 import type { CallableService } from '../provided.js'
 import type { Ending } from './adaptive-limit.js'
 import { AdmissionQueue, type AdmissionQueueOptions } from './admission-queue.js'
+import { handlersAccount, holdArguments } from './argument-memory.js'
 import type { KeyLoad } from './busy-keys.js'
 import { type Capacity, capacityProblem, exceedsLimit, Load, type MethodSlots } from './capacity.js'
 import { LowPriorityLimit } from './low-priority-limit.js'
@@ -25,7 +28,11 @@ import { LowPriorityLimit } from './low-priority-limit.js'
 const CUT_SHORT_MS = 10
 const log = new DebugLog('shoal:shedding')
 
-export type AdmissionOptions = Pick<AdmissionQueueOptions, 'now' | 'clock' | 'deadlines'> & { readonly node: string }
+export interface AdmissionOptions extends Pick<AdmissionQueueOptions, 'now' | 'clock' | 'deadlines'> {
+  readonly node: string
+  readonly budget: MemoryBudget
+}
+
 type Reject = (call: IncomingCall, service: CallableService | undefined, refusal: RpcError) => void
 
 export class AdmissionControl {
@@ -48,31 +55,33 @@ export class AdmissionControl {
   }
 
   /** Takes a slot for the call and returns its handler. Returns `undefined` if the call has been queued or refused. */
-  admit(call: IncomingCall, service: CallableService | undefined, now: number): AnyFunction | undefined {
-    call.lookedAt = now
+  admit(call: IncomingCall, service: CallableService | undefined, at?: number): AnyFunction | undefined {
+    if (call.argumentBytes > 0 && !this.#holdArguments(call, service)) return undefined
+    const { ticket } = call
+    const now = at ?? this.#options.now()
+    ticket.checkedAt = now
     const handler = this.#handlerFor(service, call, now)
     if (service === undefined || typeof handler !== 'function') {
       this.#reject(call, service, handler as RpcError)
       return undefined
     }
-    call.isPlainStream = call.output !== undefined && !service.shedStreams.has(call.method)
+    ticket.isPlainStream = call.output !== undefined && !service.shedStreams.has(call.method)
     const method = call.eventHandler === undefined ? service.methodLoads.of(call.method) : undefined
     if (!this.#fitsLimits(call, service, method, now)) return undefined
-    call.provided = service
     service.load.add(call.places)
     this.load.add()
     if (method === undefined) return handler
-    call.methodLoad = method
-    call.concurrency = ++method.count
+    ticket.methodLoad = method
+    ticket.concurrency = ++method.count
     method.capacity?.load.add(call.places)
     if (!call.isLowPriority) service.normalTraffic.recordStart(method.backlog, now)
-    call.lowPriorityLimit?.load.add(call.places)
-    call.lowPriorityConcurrency = call.lowPriorityLimit?.load.count ?? 0
+    ticket.lowPriorityLimit?.load.add(call.places)
+    ticket.lowPriorityConcurrency = ticket.lowPriorityLimit?.load.count ?? 0
     method.adaptive.recordStart(method.count, call.endsAt - now)
     if (method.count === 1 || method.adaptive.isQuick) return handler
-    call.nestedWaits = new CallWaits()
+    ticket.nestedWaits = new CallWaits()
     if (call.keyHash !== undefined) {
-      call.keyLoad = method.keys.loadOf(call.keyHash, method.count - 1)
+      ticket.keyLoad = method.keys.loadOf(call.keyHash, method.count - 1)
       method.keys.running.add(call.keyHash, 1)
     }
     return handler
@@ -86,18 +95,26 @@ export class AdmissionControl {
 
   /** Reports the latency of a handler to the adaptive limit. */
   measure(call: IncomingCall, thrown?: unknown): void {
-    const { methodLoad, concurrency, lookedAt = 0, share, nestedWaits } = call
-    if (methodLoad === undefined || call.hasSentItem || call.isPlainStream) return
+    const {
+      methodLoad,
+      concurrency,
+      checkedAt = 0,
+      nestedWaits,
+      isPlainStream,
+      keyLoad,
+      isMethodShedding,
+    } = call.ticket
+    if (methodLoad === undefined || call.hasSentItem || isPlainStream) return
     if (!methodLoad.adaptive.wantsSample(concurrency)) return
     const now = this.#options.now()
-    if (nestedWaits) methodLoad.adaptive.recordNestedWait(nestedWaits.totalMs(now, false), now - lookedAt)
-    if (call.keyLoad === 'quiet') {
-      methodLoad.keys.recordQuietCall(concurrency, now - lookedAt)
+    if (nestedWaits) methodLoad.adaptive.recordNestedWait(nestedWaits.totalMs(now, false), now - checkedAt)
+    if (keyLoad === 'quiet') {
+      methodLoad.keys.recordQuietCall(concurrency, now - checkedAt)
       // Exempt calls would make the queue of the busy keys look faster, so the limit would admit calls that time out.
-      if (call.isMethodShedding && methodLoad.keys.hasSeparateQueues(methodLoad.adaptive.throughput)) return
+      if (isMethodShedding && methodLoad.keys.hasSeparateQueues(methodLoad.adaptive.throughput)) return
     }
-    methodLoad.adaptive.recordEnd(concurrency, now - lookedAt, endingOf(call, thrown, now), now)
-    if (methodLoad.adaptive.hasSeenQueueing) share?.watchLoop()
+    methodLoad.adaptive.recordEnd(concurrency, now - checkedAt, endingOf(call, thrown, now), now)
+    if (methodLoad.adaptive.hasSeenQueueing) call.share?.watchLoop()
   }
 
   /** For the adaptive limit, a stream ends with its first item. The stream keeps its slots of the fixed limits. */
@@ -107,9 +124,9 @@ export class AdmissionControl {
   }
 
   freeSlot(call: IncomingCall): void {
-    const { provided, methodLoad, places, hasSentItem } = call
+    const { provided, ticket, places, hasSentItem } = call
     if (!hasSentItem) this.#leaveAdaptiveLimits(call)
-    methodLoad?.capacity?.load.remove(places)
+    ticket.methodLoad?.capacity?.load.remove(places)
     provided?.load.remove(places)
     this.load.remove()
   }
@@ -120,28 +137,39 @@ export class AdmissionControl {
     return withoutStack(() => new RpcError(code, `node '${node}' ${what}`, { executed: 'no', node, limit, reason }))
   }
 
+  /** Returns false if the call was refused. A queued call is served again, and an event is charged to its subscribers. */
+  #holdArguments(call: IncomingCall, service: CallableService | undefined): boolean {
+    if (service === undefined || service.carriesEvents || call.ticket.releaseMemory !== undefined) return true
+    const { budget, node } = this.#options
+    const held = holdArguments(budget, handlersAccount(node, nameOf(call)), call)
+    if (typeof held !== 'string') call.ticket.releaseMemory = held
+    else this.#reject(call, service, this.refusal('OVERLOADED', `refused the call: ${held}`, 'method'))
+    return typeof held !== 'string'
+  }
+
   #leaveAdaptiveLimits(call: IncomingCall): void {
-    const { provided, methodLoad, lowPriorityLimit, lookedAt = 0 } = call
+    const { provided, ticket } = call
+    const { methodLoad, lowPriorityLimit, checkedAt = 0 } = ticket
     if (provided === undefined || methodLoad === undefined) return
     const now = this.#options.now()
     methodLoad.count--
-    if (call.keyLoad !== undefined) methodLoad.keys.running.add(call.keyHash, -1)
+    if (ticket.keyLoad !== undefined) methodLoad.keys.running.add(call.keyHash, -1)
     methodLoad.finished.record(call, now)
-    if (!call.isLowPriority) provided.normalTraffic.recordEnd(methodLoad.backlog, lookedAt, now)
-    lowPriorityLimit?.recordEnd(call.lowPriorityConcurrency, lookedAt, now)
+    if (!call.isLowPriority) provided.normalTraffic.recordEnd(methodLoad.backlog, checkedAt, now)
+    lowPriorityLimit?.recordEnd(ticket.lowPriorityConcurrency, checkedAt, now)
     lowPriorityLimit?.load.remove(call.places)
   }
 
   /** Whether the call may start now. If not, it has been queued or refused. */
   #fitsLimits(call: IncomingCall, service: CallableService, method: MethodSlots | undefined, now: number): boolean {
-    const { share } = call
+    const { share, ticket } = call
     // The caller of a one-way call would not learn that it was shed.
-    if (service.loadShedding && !call.cast && !call.isPlainStream && !service.neverShed?.has(call.method)) {
-      call.shedsNewCalls = method?.adaptive.isMostlyBypassed === false
+    if (service.loadShedding && !call.cast && !ticket.isPlainStream && !service.neverShed?.has(call.method)) {
+      ticket.shedsNewCalls = method?.adaptive.isMostlyBypassed === false
       if (call.isLowPriority && method !== undefined && !this.#fitsLowPriority(call, service, now)) return false
       if (method?.adaptive.hasSeenQueueing === true && !this.#fitsAdaptiveLimit(call, service, method, now))
         return false
-      if (share !== undefined && !call.hasWaited && this.queue.tryQueueForLoop(service, call, share)) return false
+      if (share !== undefined && !ticket.hasWaited && this.queue.tryQueueForLoop(service, call, share)) return false
     }
     if (method?.capacity !== undefined && !this.#hasSlot(call, service, method.capacity)) return false
     return this.#hasSlot(call, service, service)
@@ -153,10 +181,10 @@ export class AdmissionControl {
     const key = `${call.isInner} ${call.method}`
     const limit = service.lowPriorityLimits.get(key) ?? new LowPriorityLimit()
     service.lowPriorityLimits.set(key, limit)
-    call.lowPriorityLimit = limit
+    call.ticket.lowPriorityLimit = limit
     limit.update(service.normalTraffic, now)
     if (now >= service.normalTraffic.inUseUntil) return true
-    if (capacityProblem(limit, call.places, call.hasWaited, true) === undefined) return true
+    if (capacityProblem(limit, call.places, call.ticket.hasWaited, true) === undefined) return true
     const what = `is serving normal calls, and runs at most ${limit.maxInFlight} low-priority calls to ${nameOf(call)}`
     const refusal = this.refusal('OVERLOADED', what, 'adaptive')
     if (!this.queue.tryQueueForSlot(service, limit, call, refusal)) this.#reject(call, service, refusal)
@@ -167,10 +195,10 @@ export class AdmissionControl {
   #fitsAdaptiveLimit(call: IncomingCall, service: CallableService, method: MethodSlots, now: number): boolean {
     // Queued calls count for a new call, so that it is refused as soon as it is read, before handlers block the loop
     // again.
-    const ahead = method.count + (call.hasWaited ? 0 : method.deferred)
+    const ahead = method.count + (call.ticket.hasWaited ? 0 : method.deferred)
     const timeoutMs = call.endsAt - now
     const { isInner, isLowPriority } = call
-    call.isMethodShedding = method.adaptive.current(now) !== undefined
+    call.ticket.isMethodShedding = method.adaptive.current(now) !== undefined
     let limit = method.adaptive.limitFor(timeoutMs, now, call.share?.blockedMs(), isInner)
     if (isLowPriority || !isInner) limit = Math.min(limit, method.adaptive.shortLimitFor(timeoutMs, now, isLowPriority))
     if (limit === Number.POSITIVE_INFINITY || !exceedsLimit(ahead, limit, service.load, call.places)) return true
@@ -188,7 +216,7 @@ export class AdmissionControl {
 
   /** Whether a fixed limit has a slot for the call. If not, the call has been queued or refused. */
   #hasSlot(call: IncomingCall, service: CallableService, capacity: Capacity): boolean {
-    const problem = capacityProblem(capacity, call.places, call.hasWaited, call.isLowPriority)
+    const problem = capacityProblem(capacity, call.places, call.ticket.hasWaited, call.isLowPriority)
     if (problem === undefined) return true
     const refusal =
       capacity === service
@@ -200,9 +228,9 @@ export class AdmissionControl {
 
   #shed(call: IncomingCall, service: CallableService, why: string, reason?: string): void {
     service.shed++
-    if (!call.isLowPriority) service.normalTraffic.delayedAt = call.lookedAt ?? 0
+    if (!call.isLowPriority) service.normalTraffic.delayedAt = call.ticket.checkedAt ?? 0
     const what = `is overloaded and shed a call to ${nameOf(call)}, which ${why}`
-    if (log.isEnabledAt(call.lookedAt ?? 0)) log.write(this.#options.node, what)
+    if (log.isEnabledAt(call.ticket.checkedAt ?? 0)) log.write(this.#options.node, what)
     this.#reject(call, service, this.refusal('OVERLOADED', what, 'adaptive', reason))
   }
 

@@ -14,11 +14,12 @@ import type { Deadlines } from '../../../base/deadlines.js'
 import type { RpcError } from '../../../base/errors.js'
 import { LinkedList } from '../../../base/linked-list.js'
 import { TaskBatcher } from '../../../base/task-batcher.js'
-import type { CallServer, IncomingCall, LoopShare, QueueEntry } from '../incoming-call.js'
+import type { CallServer, IncomingCall, LoopShare } from '../incoming-call.js'
 import type { CallableService } from '../provided.js'
 import { type Capacity, type Load, slotsFor } from './capacity.js'
 import { CheapCalls } from './cheap-calls.js'
 import { QueueBudget } from './queue-budget.js'
+import type { QueueEntry } from './ticket.js'
 
 /** The most one-way calls that are queued for one limit. Further one-way calls are dropped. */
 const ONE_WAY_CALLS_MAX = 10_000
@@ -137,11 +138,11 @@ export class AdmissionQueue {
 
   #expireAt(call: IncomingCall, at: number): void {
     // A call that has waited before is already in the list of deadlines, whose timer may be set for a later time.
-    call.expireAt(at, call.hasWaited ? this.#options.deadlines : undefined)
+    call.expireAt(at, call.ticket.hasWaited ? this.#options.deadlines : undefined)
   }
 
-  #enter(call: IncomingCall, { queue, service, slot }: Pick<QueueEntry, 'queue' | 'service' | 'slot'>): void {
-    call.waiting = { service, slot, queue, node: queue.add(call), inContext: captureContext() }
+  #enter(call: IncomingCall, { queue, service, slot }: Omit<QueueEntry<IncomingCall>, 'node' | 'inContext'>): void {
+    call.ticket.waiting = { service, slot, queue, node: queue.add(call), inContext: captureContext() }
     // A drain must wait for queued calls as well as for running ones.
     for (const load of [service.load, this.#options.load]) load.hold()
   }
@@ -149,16 +150,16 @@ export class AdmissionQueue {
   #start(call: IncomingCall): void {
     this.#leave(call, ({ inContext }) => {
       this.#expireAt(call, call.endsAt)
-      call.hasWaited = true
+      call.ticket.hasWaited = true
       inContext(() => this.#options.server.serve(call))
     })
   }
 
-  #leave(call: IncomingCall, next: (waiting: QueueEntry) => void): void {
-    const { waiting } = call
+  #leave(call: IncomingCall, next: (waiting: QueueEntry<IncomingCall>) => void): void {
+    const { waiting } = call.ticket
     if (waiting === undefined) return
     const { service, slot, queue, node } = waiting
-    call.waiting = undefined
+    call.ticket.waiting = undefined
     queue.remove(node)
     if (slot !== undefined) {
       const { capacity } = slot

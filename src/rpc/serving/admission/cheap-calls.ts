@@ -4,18 +4,19 @@
  * being cheap, so it cannot starve the others.
  */
 import { LinkedList } from '../../../base/linked-list.js'
-import type { IncomingCall, MethodQueue } from '../incoming-call.js'
+import type { IncomingCall } from '../incoming-call.js'
 import type { CallableService } from '../provided.js'
+import type { MethodQueue } from './ticket.js'
 
 /** A cheap method has used less than this share of the time of the most expensive method. */
 const CHEAP_SHARE = 1 / 2
 const HALF_LIFE_MS = 1_000
 
 export class CheapCalls {
-  readonly #methods = new Map<object, MethodQueue>()
+  readonly #methods = new Map<object, MethodQueue<IncomingCall>>()
   #size = 0
   /** The method that was started last. It is charged until the next turn, which includes the work after an `await`. */
-  #running: MethodQueue | undefined
+  #running: MethodQueue<IncomingCall> | undefined
   #startedAt = 0
   #halveAt = 0
   /** Calls keep their order until one is at risk of being shed. Cheap calls then go first until the queue is empty. */
@@ -25,14 +26,14 @@ export class CheapCalls {
     const key = service.methodLoads.of(call.method) ?? service
     const method = this.#methods.get(key) ?? { calls: new LinkedList<IncomingCall>(), spentMs: 0 }
     this.#methods.set(key, method)
-    call.methodQueueEntry = { method, node: method.calls.add(call) }
+    call.ticket.methodQueueEntry = { method, node: method.calls.add(call) }
     this.#size++
   }
 
   remove(call: IncomingCall): void {
-    const entry = call.methodQueueEntry
+    const entry = call.ticket.methodQueueEntry
     if (entry === undefined) return
-    call.methodQueueEntry = undefined
+    call.ticket.methodQueueEntry = undefined
     entry.method.calls.remove(entry.node)
     if (--this.#size > 0) return
     this.#methods.clear()
@@ -41,7 +42,7 @@ export class CheapCalls {
 
   /** Must be called before the call is removed. */
   recordStart(call: IncomingCall, now: number): void {
-    this.#running = call.methodQueueEntry?.method
+    this.#running = call.ticket.methodQueueEntry?.method
     this.#startedAt = now
   }
 

@@ -347,7 +347,8 @@ describe('a hedged call', () => {
     [false, ['a', 'b']],
     [true, ['a']],
   ])('of a handler hedges only if its method is not shedding calls (shedding: %s)', async (isMethodShedding, nodes) => {
-    const parent = Object.assign(servedCall({ deadlineAt: 1e9 }), { isMethodShedding })
+    const parent = servedCall({ deadlineAt: 1e9 })
+    parent.ticket.isMethodShedding = isMethodShedding
     const { elapse, tried } = runInCall(parent, () => hedged())
     await elapse()
     expect(tried).toEqual(nodes)

@@ -40,7 +40,7 @@ describe('a service refuses', () => {
       'a call that had expired when it was read',
       'DEADLINE_EXCEEDED',
       'users.get',
-      { deadlineAt: 2_000, lookedAt: 2_000 },
+      { deadlineAt: 2_000, servedAt: 2_000 },
     ],
   ])('%s: %s, and nothing runs', async (_what, code, text, call, provided) => {
     const { begin, services } = serving({ get: () => 'ran' }, { reason: () => 'maintenance', ...provided })
