@@ -67,7 +67,7 @@ export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): Unfi
       countKey(row, call, keyCounts)
     }
   }
-  for (const { service, method, parent } of rpc.calls.queued()) {
+  for (const { service, method, parent } of rpc.calls.queue.calls()) {
     if (!isBuiltIn(service)) rowOf({ kind: 'service', name: service, method, from: callerOf(parent) }).waiting++
   }
   // An idle member has a row too, which shows that the events that other members refuse are not lost.

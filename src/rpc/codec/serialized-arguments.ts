@@ -53,6 +53,13 @@ export class SerializedArguments {
   }
 }
 
+export function serializerFor(
+  codec: PayloadCodec,
+  isDeferred: boolean,
+): (args: readonly unknown[]) => SerializedArguments {
+  return (args) => new SerializedArguments(codec, args, isDeferred)
+}
+
 /** Converts what a codec threw for the arguments into the error of an attempt on `node`. */
 export function argumentsError(cause: unknown, node: string): RpcError {
   const code = cause instanceof ValueError && cause.tooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT'

@@ -136,6 +136,7 @@ export function newCaller({
     random: Math.random,
     clock,
     serialize,
+    attemptLocally: parts.attempt,
     monitor: new CallMonitor({ serve() {} }, now),
     ...parts,
   })

@@ -37,7 +37,7 @@ function setup(steps: readonly Step[], random = (): number => 1) {
     await vi.advanceTimersByTimeAsync(ms)
     return error
   }
-  return { at, caller, remote, failed, appear: () => caller.handleInstance('users') }
+  return { at, caller, remote, failed, appear: () => caller.backoffs.handleInstance('users') }
 }
 
 const none = failure('NO_INSTANCES', 'no')
@@ -200,7 +200,7 @@ describe('a call in backoff', () => {
     const { at, remote, caller, appear } = setup([none, none, 'up'])
     const result = remote()
     await vi.advanceTimersByTimeAsync(100)
-    caller.handleInstance('another')
+    caller.backoffs.handleInstance('another')
     await turns(2)
     expect(at).toEqual([0])
     appear()

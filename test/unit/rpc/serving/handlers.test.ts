@@ -31,7 +31,7 @@ class UsersClass extends UsersBase {
 
 /** `integration/rpc/rpc-executed.test.ts` covers the other refusals and how the caller sees them. */
 describe('a service refuses', () => {
-  it.each<[string, string, string, Partial<IncomingCall>, Partial<Provided>?]>([
+  it.each<[string, string, string, Parameters<Serving['begin']>[0], Partial<Provided>?]>([
     ['a call while it is paused', 'UNAVAILABLE', 'maintenance', {}, { admission: () => 'unavailable' }],
     ['a call while it drains', 'DRAINING', 'maintenance', {}, { admission: () => 'draining' }],
     ['a method outside its contract', 'NO_METHOD', 'get', {}, { only: [] }],

@@ -46,8 +46,8 @@ it('a key is forgotten when its calls have succeeded, failed, timed out or begun
   const [server, web] = [await net.node(), await net.node()]
   const seen: { keys: BusyKeys; keyHash: number }[] = []
   async function work(ms: number): Promise<void> {
-    const { methodLoad, keyHash } = currentCall() as IncomingCall
-    seen.push({ keys: methodLoad!.keys, keyHash: keyHash! })
+    const { ticket, keyHash } = currentCall() as IncomingCall
+    seen.push({ keys: ticket.methodLoad!.keys, keyHash: keyHash! })
     await net.sleep(ms)
     if (ms === 200) throw new Error('broken')
   }
