@@ -3,9 +3,9 @@ import type { Clock, Timer } from '../base/clock.js'
 import { addCount } from '../base/counters.js'
 import { RpcError, type ShoalError } from '../base/errors.js'
 import { createFault, FAULT_INTERVAL_MS } from '../base/faults.js'
-import { callError } from './api/call-failure.js'
-import { type CallRequest, nameOf } from './api/call-request.js'
-import type { IncomingCall } from './serving/incoming-call.js'
+import { callError } from '../rpc/api/call-failure.js'
+import { type CallRequest, nameOf } from '../rpc/api/call-request.js'
+import type { IncomingCall } from '../rpc/serving/incoming-call.js'
 
 const NAMES_MAX = 10
 

@@ -3,13 +3,13 @@
  * metrics apply to it. The call has its own deadline, and inherits the caller and the headers of the call that caused
  * it.
  */
-import type { Deadlines } from '../../base/deadlines.js'
-import type { CancelReason, Outcome } from '../api/call-request.js'
-import { closeUnusedStreams } from '../streams/user-streams.js'
-import type { Load } from './admission/capacity.js'
-import type { CallContext } from './call-context.js'
-import type { FinishedCalls } from './finished-calls.js'
-import { type CallServer, type CallSource, IncomingCall } from './incoming-call.js'
+import type { Deadlines } from '../base/deadlines.js'
+import type { CancelReason, Outcome } from '../rpc/api/call-request.js'
+import type { Load } from '../rpc/serving/admission/capacity.js'
+import type { CallContext } from '../rpc/serving/call-context.js'
+import type { FinishedCalls } from '../rpc/serving/finished-calls.js'
+import { type CallServer, type CallSource, IncomingCall } from '../rpc/serving/incoming-call.js'
+import { closeUnusedStreams } from '../rpc/streams/user-streams.js'
 
 export interface Startable {
   /** A service of this node. */
