@@ -9,7 +9,8 @@ const REPEAT_MS = 3_600_000
 export interface UnexpectedError {
   readonly service: string
   readonly method: string
-  readonly isEvent: boolean
+  /** Set only for an event handler. */
+  readonly group: string | undefined
   readonly place: string
   readonly code: string
   /** The name and message of the error, and then those of its cause, each with the lines of its stack trace. */

@@ -9,6 +9,8 @@ export const NAME_BYTES_MAX = 255
 
 /** The built-in service through which a node receives events. */
 export const EVENTS_SERVICE = 'shoal.events'
+/** The header in which `events/subscriptions/subscription-hint.ts` names new subscriptions. */
+export const HINT_HEADER = 'shoal-subscribers'
 
 /** Returns why a name is invalid, such as "must not be empty", or undefined if it is valid. */
 export function nameProblem(name: unknown): string | undefined {

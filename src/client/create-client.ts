@@ -1,4 +1,5 @@
 /** Creates a client, which calls the services of a cluster without joining it. */
+
 import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
 import { invalidOption, ShoalError } from '../base/errors.js'
@@ -8,6 +9,7 @@ import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring, resolveSwimConfig } from '../membership/index.js'
 import { createLog } from '../node/logging/create-log.js'
 import { warnOfFault } from '../node/logging/fault-warnings.js'
+import { createLosses } from '../node/losses.js'
 import { pollCertificates } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
 import type { Environment } from '../node/options/environment.js'
@@ -154,6 +156,7 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
       timeoutMsMin: callTimeoutMsMinOf(options),
     },
     onFault: report,
+    losses: createLosses(clock, report),
     unref: true,
     useOutgoing: [
       (call, next) => {

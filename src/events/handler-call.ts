@@ -1,40 +1,46 @@
 /**
- * Runs a local function, such as an event handler, as an incoming call to a service, so that limits, middleware and
- * metrics apply to it. The call has its own deadline, and inherits the caller and the headers of the call that caused
- * it.
+ * Runs an event handler as an incoming call of the built-in service, so that limits, middleware and metrics apply to
+ * it. The call has its own deadline, and inherits the caller and the headers of the call that delivered the event.
  */
-import type { Deadlines } from '../base/deadlines.js'
-import type { CancelReason, Outcome } from '../rpc/api/call-request.js'
-import type { Load } from '../rpc/serving/admission/capacity.js'
-import type { CallContext } from '../rpc/serving/call-context.js'
-import type { FinishedCalls } from '../rpc/serving/finished-calls.js'
-import { type CallServer, type CallSource, IncomingCall } from '../rpc/serving/incoming-call.js'
-import { closeUnusedStreams } from '../rpc/streams/user-streams.js'
+import { EVENTS_SERVICE } from '../base/names.js'
+import {
+  type CallContext,
+  type CallPolicy,
+  type CallSource,
+  type CancelReason,
+  closeUnusedStreams,
+  IncomingCall,
+  type Outcome,
+  type Relay,
+  type Rpc,
+  type Task,
+} from '../rpc/index.js'
 
-export interface Startable {
-  /** A service of this node. */
-  readonly service: string
-  /** The name in messages, metrics and middleware. The service does not need to have a method of this name. */
-  readonly method: string
-  readonly handler: (...args: never[]) => unknown
+/** `canAdopt` and `adopt` are not listed: adoption changes the caller of an event, so middleware must be able to refuse it. */
+export const EVENTS_RELAY: Relay = {
+  service: EVENTS_SERVICE,
+  methods: new Set(['deliver', 'awaitTurn', 'releaseTurn']),
+}
+
+const HANDLER_POLICY: CallPolicy = {
+  needsAuthorization: false, // The call that delivered the event was authorized.
+  mayRefuse: false, // An event has no other instance to go to.
+  endsAgainAtClose: true, // A cancelled handler that ignores its signal counts as load until the node closes.
+  failureReason: 'event-failed',
+  abortAdvice: 'throw',
+  closeResult: closeUnusedStreams,
+}
+
+export interface HandlerTask extends Task {
+  /** The name of the call's method in messages, metrics and middleware. */
+  readonly pattern: string
+  readonly group: string
   readonly timeoutMs: number
-  readonly load: Load
-  /** The consumer group of a subscriber. */
-  readonly group?: string
-  /** The limit that a subscriber enforces for `load`. */
-  readonly maxInFlight?: number
-  readonly finished?: FinishedCalls
 }
 
-export interface EventCallParts {
-  readonly services: CallServer
-  readonly now: () => number
-  readonly deadlines: Deadlines
-}
-
-export interface StartedCall {
+export interface HandlerRun {
   readonly args: readonly unknown[]
-  /** The call that caused this one. */
+  /** The call that delivered the event. */
   readonly from: CallContext
   /**
    * `isCutOff` is true if the node closed while the handler was running. `sawAbort` is true if `signal` or
@@ -45,48 +51,52 @@ export interface StartedCall {
   readonly releaseMemory?: (() => void) | undefined
 }
 
-/** Starts the call, and passes its outcome to `ended`. Returns false if the service refused the call immediately. */
-export function startCall(
-  { services, now, deadlines }: EventCallParts,
-  startable: Startable,
-  { args, from, ended, releaseMemory }: StartedCall,
+/** Starts the handler, and passes its outcome to `ended`. Returns false if the service refused the call immediately. */
+export function startHandler(
+  rpc: Pick<Rpc, 'monitor' | 'deadlines'>,
+  task: HandlerTask,
+  run: HandlerRun,
+  now: number,
 ): boolean {
-  const at = now()
-  const source = new EventSource(startable, deadlines, ended, releaseMemory)
-  const call = new IncomingCall(source, startable, from.caller, at + startable.timeoutMs)
-  call.args = args
-  call.group = startable.group
-  call.accept({ cast: true, headers: from.headers })
+  const source = new HandlerSource(task, rpc.deadlines, run)
+  const call = new IncomingCall(
+    source,
+    { service: EVENTS_SERVICE, method: task.pattern },
+    run.from.caller,
+    now + task.timeoutMs,
+  )
+  call.args = run.args
+  call.group = task.group
+  call.accept({ cast: true, headers: run.from.headers })
   // An event that was accepted before its service started to drain must still run.
   call.cannotReportRefusal = true
-  services.serve(call, at)
-  if (!call.isSettled) deadlines.add(call)
+  rpc.monitor.serve(call, now)
+  if (!call.isSettled) rpc.deadlines.add(call)
   return !source.isRefused
 }
 
-class EventSource implements CallSource {
-  readonly eventHandler: Startable['handler']
+class HandlerSource implements CallSource {
+  readonly task: Task
+  readonly policy = HANDLER_POLICY
   readonly isAwaited: boolean
-  readonly releaseMemory: StartedCall['releaseMemory']
+  readonly releaseMemory: HandlerRun['releaseMemory']
   isRefused = false
-  readonly subscriber: Startable
-  readonly #deadlines: Deadlines
-  readonly #ended: StartedCall['ended']
+  readonly #deadlines: Rpc['deadlines']
+  readonly #ended: HandlerRun['ended']
   #isReleased = false
 
-  constructor(subscriber: Startable, deadlines: Deadlines, ended: StartedCall['ended'], releaseMemory?: () => void) {
+  constructor(task: Task, deadlines: Rpc['deadlines'], { ended, releaseMemory }: HandlerRun) {
+    this.task = task
+    this.isAwaited = ended !== undefined
     this.releaseMemory = releaseMemory
-    this.eventHandler = subscriber.handler
-    this.subscriber = subscriber
     this.#deadlines = deadlines
     this.#ended = ended
-    this.isAwaited = ended !== undefined
-    subscriber.load.add()
+    task.load.add()
   }
 
   settled(call: IncomingCall, outcome: Outcome): void {
     this.#deadlines.remove(call)
-    this.subscriber.finished?.record(call, call.now())
+    this.task.finished.record(call, call.now())
     if (outcome.ok) closeUnusedStreams(outcome.value)
     else this.isRefused = outcome.error.executed === 'no'
     const isCutOff = this.#isReleased && call.isCancelled()
@@ -101,7 +111,7 @@ class EventSource implements CallSource {
   }
 
   #releaseLoad(): void {
-    if (!this.#isReleased) this.subscriber.load.remove()
+    if (!this.#isReleased) this.task.load.remove()
     this.#isReleased = true
   }
 }

@@ -88,7 +88,7 @@ export class CallSeries implements CallListener {
    * For an event handler, `method` is the subscription pattern. Patterns are defined locally, so they are always known.
    */
   readonly served = (ms: number, call: IncomingCall, error: RpcError | undefined): void => {
-    const isEvent = call.eventHandler !== undefined
+    const isEvent = call.task !== undefined
     const series = this.#seriesOf(call, isEvent || hasRun(error), isEvent ? this.#ofEvents : this.#ofCalls)
     const durations = isEvent ? series.processed : series.served
     if (error === undefined) durations.addSuccess(ms)

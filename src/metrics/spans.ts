@@ -81,7 +81,7 @@ export function tracerSpans(
     },
     served: (served, serve) => {
       const context = extractContext(served.headers)
-      if (served.eventHandler !== undefined) return inConsumerSpan(tracer, served, context, serve)
+      if (served.task !== undefined) return inConsumerSpan(tracer, served, context, serve)
       if (isBuiltIn(served.service)) return serve(() => {})
       const call = new CallSpan(served, isKnown(served))
       const attributes = { ...call.attributes, 'shoal.caller': served.caller.node }

@@ -1,23 +1,14 @@
 /** Counts and reports the loss of work that no caller waits for: resolved one-way calls, and handlers of events. */
+
 import type { Clock, Timer } from '../base/clock.js'
 import { addCount } from '../base/counters.js'
 import { RpcError, type ShoalError } from '../base/errors.js'
 import { createFault, FAULT_INTERVAL_MS } from '../base/faults.js'
-import { callError } from '../rpc/api/call-failure.js'
-import { type CallRequest, nameOf } from '../rpc/api/call-request.js'
-import type { IncomingCall } from '../rpc/serving/incoming-call.js'
+import { type CallRequest, callError, type IncomingCall, type Losses, nameOf } from '../rpc/index.js'
 
 const NAMES_MAX = 10
 
-export interface Losses {
-  readonly counts: Readonly<Record<string, number>>
-  /** Records a one-way call that failed after it resolved. The calls of one lost connection share a fault. */
-  recordLost(call: CallRequest, error: RpcError): void
-  /** Reports the calls that closing has cut off, except those whose caller gets an error or delivers them again. */
-  close(open: readonly IncomingCall[]): void
-}
-
-export function createLosses(clock: Clock, onFault: (fault: ShoalError) => void = () => {}): Losses {
+export function createLosses(clock: Clock, onFault: (fault: ShoalError) => void): Losses {
   const counts = { 'one-way-refused': 0, 'one-way-unconfirmed': 0, 'cut-off-one-way': 0, 'cut-off-event': 0 }
   let unreported: { readonly call: CallRequest; readonly error: RpcError; readonly count: number } | undefined
   /** Runs for a minute after a fault, and then reports the calls that were lost in the meantime. */
@@ -48,8 +39,8 @@ export function createLosses(clock: Clock, onFault: (fault: ShoalError) => void 
     for (const call of open) {
       const hasFinished = call.handler !== undefined && !call.isCancelled()
       if (hasFinished || !call.cast || call.source.isAwaited) continue
-      counts[call.eventHandler ? 'cut-off-event' : 'cut-off-one-way']++
-      addCount(names, call.eventHandler ? `event ${call.method}` : nameOf(call), 1)
+      counts[call.task ? 'cut-off-event' : 'cut-off-one-way']++
+      addCount(names, call.task ? `event ${call.method}` : nameOf(call), 1)
     }
     const { 'cut-off-event': events, 'cut-off-one-way': oneWayCalls } = counts
     const listed = [...names].slice(0, NAMES_MAX).map(([name, count]) => `${name} (${count})`)

@@ -114,8 +114,8 @@ function countKey(row: Row, { keyHash, output, watchesDrain }: IncomingCall, key
   row.busiestKeyCalls = Math.max(row.busiestKeyCalls ?? 0, count)
 }
 
-function fullLimitOf({ source: { subscriber }, ticket, provided }: IncomingCall): Row['fullLimit'] {
-  if (subscriber !== undefined) return subscriber.load.count === subscriber.maxInFlight ? 'own' : null
+function fullLimitOf({ task, ticket, provided }: IncomingCall): Row['fullLimit'] {
+  if (task !== undefined) return task.load.count === task.maxInFlight ? 'own' : null
   if (isFull(ticket.methodLoad?.capacity)) return 'own'
   return isFull(provided) ? 'service' : null
 }

@@ -5,8 +5,8 @@ import { escapeLine } from '../../base/log-text.js'
 /** Leaves room for the stack trace in a log record, whose fields are truncated. */
 const MESSAGE_LENGTH_MAX = 1_000
 
-export function headlineOf({ service, method, isEvent }: UnexpectedError): string {
-  return `the handler of ${isEvent ? `the event '${method}'` : `${service}.${method}`} threw an unexpected error`
+export function headlineOf({ service, method, group }: UnexpectedError): string {
+  return `the handler of ${group === undefined ? `${service}.${method}` : `the event '${method}'`} threw an unexpected error`
 }
 
 /** The message of an error often contains the caller's arguments, so it is escaped and stays on one line. */

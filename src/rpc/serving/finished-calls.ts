@@ -1,4 +1,4 @@
-/** Remembers how long the calls of one method or subscriber have taken, so that the CLI can tell hung from slow. */
+/** Remembers how long the calls of one method or task have taken, so that the CLI can tell hung from slow. */
 
 interface EndedCall {
   readonly handler: unknown
@@ -12,7 +12,7 @@ export class FinishedCalls {
   lastAt: number = Number.NEGATIVE_INFINITY
   /** A call that fails or is cancelled may end early, so only a success shows how long the work takes. */
   successes = 0
-  /** The events that a subscriber has refused at its concurrency limit since a handler last returned. */
+  /** The calls that a task has refused at its concurrency limit since a handler last returned. */
   refusedSince = 0
 
   /** Records a handler that has returned or sent its first item. Ignores a handler that never ran or is overdue. */

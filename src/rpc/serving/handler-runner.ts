@@ -46,9 +46,6 @@ export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks
 /** Formatting a stack trace doubles the cost of a failed call, so a flood of errors is only sampled for new places. */
 const STACK_READS = { burst: 1_000, perSecond: 200 } as const
 
-/** `canAdopt` and `adopt` are not listed: adoption changes the caller of an event, so middleware must be able to refuse it. */
-const DELIVERY_METHODS: ReadonlySet<string> = new Set(['deliver', 'awaitTurn', 'releaseTurn'])
-
 export class HandlerRunner {
   readonly #options: HandlerRunnerOptions
   readonly #bugPlaces: ErrorPlaces
@@ -73,7 +70,8 @@ export class HandlerRunner {
     const handler = call.handler as AnyFunction
     const schemas = service.schemas?.get(call.method)
     for (const arg of call.args) if (arg instanceof ReceivedItems) arg.allowsOneLoop = true
-    const isWrapped = service.use.length > 0 && !onlyCarriesEvent(call)
+    const isWrapped =
+      service.use.length > 0 && (call.task !== undefined || service.relay?.methods.has(call.method) !== true)
     if (schemas === undefined && output === undefined && !isWrapped) {
       const result: unknown = Reflect.apply(handler, service.methods, call.args)
       // A lazy query starts when its `then` is called, which must happen in the context of this call.
@@ -156,8 +154,7 @@ export class HandlerRunner {
     // Compared by identity, so that a handler cannot pass an error of its own off as one of shoal's.
     if (thrown !== undefined && thrown === call.verdict) return { ok: false, error: call.verdict }
     const { node, exposeStacks, onFault } = this.#options
-    // An event has no other instance to go to.
-    const refusal = call.eventHandler === undefined ? tryRefusal(thrown) : undefined
+    const refusal = call.policy.mayRefuse ? tryRefusal(thrown) : undefined
     if (refusal !== undefined) {
       const message = `node '${node}' refused ${nameOf(call)}: ${refusal.why}`
       return { ok: false, error: withoutStack(() => new RpcError(refusal.code, message, { executed: 'no', node })) }
@@ -165,7 +162,7 @@ export class HandlerRunner {
     const remote = remoteFailure(thrown, exposeStacks === true)
     if (data !== undefined) Object.assign(remote, { data })
     const why = failureText(thrown)
-    // `cli/ui/recent-problems.ts` finds a failing event handler by the name at the start of the message.
+    // `cli/ui/recent-problems.ts` finds a failing task by the name at the start of the message.
     const message = `${nameOf(call)} on '${node}' failed: ${why}`
     const executed = isCutOffByStopHook(call, thrown, remote) ? 'maybe' : 'yes'
     const make = (cause?: unknown, reason?: FaultReasons['REMOTE']): RpcError =>
@@ -187,7 +184,7 @@ export class HandlerRunner {
 
   /** Returns `undefined` if the failure is not a fault. */
   #faultReason(call: IncomingCall, thrown: unknown): FaultReasons['REMOTE'] | undefined {
-    if (call.cast) return call.eventHandler === undefined ? 'one-way-failed' : 'event-failed'
+    if (call.cast) return call.policy.failureReason
     if (this.#bugPlaces.isFull || !looksLikeBug(thrown)) return undefined
     return this.#bugPlaces.tryAdd(placeOf(framesOf(thrown), nameOf(call)), codeOf(thrown)) ? 'handler-bug' : undefined
   }
@@ -201,9 +198,8 @@ export class HandlerRunner {
     const code = codeOf(thrown)
     if (!this.#errorPlaces.tryAdd(place, code)) return
     const traces = tracesOf(thrown)
-    const { service, method, eventHandler } = call
-    const isEvent = eventHandler !== undefined
-    this.#options.onUnexpectedError?.({ service, method, isEvent, place, code, traces, isFault })
+    const { service, method, group } = call
+    this.#options.onUnexpectedError?.({ service, method, group, place, code, traces, isFault })
   }
 
   /**
@@ -300,11 +296,6 @@ function isReplacement(given: unknown): boolean {
   if (typeof given !== 'object' || given === null) return false
   if (Array.isArray(given)) return given.length > 0
   return !['write', 'getWriter'].some((name) => typeof Reflect.get(given, name) === 'function')
-}
-
-/** Whether the call only leads to an event handler, which runs inside the middleware itself. */
-function onlyCarriesEvent({ provided, eventHandler, method }: IncomingCall): boolean {
-  return provided?.carriesEvents === true && eventHandler === undefined && DELIVERY_METHODS.has(method)
 }
 
 function errorDataProblem(call: IncomingCall, data: unknown): string | undefined {

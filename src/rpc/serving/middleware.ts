@@ -71,7 +71,7 @@ export class MiddlewareRunner {
     inner: () => unknown,
     stream?: WrappedStream,
   ): Promise<unknown> {
-    // An event handler runs as a one-way call of a built-in service, but belongs to the application.
+    // A task runs as a one-way call of a built-in service, but belongs to the application.
     const isProtected = !call.cast && isBuiltIn(call.service)
     const results: unknown[] = []
     const check = (index: number): void => {

@@ -1,5 +1,5 @@
 /** The only differences that the simulation accepts. Apart from shoal's own headers, an entry needs an upgrade step. */
-import { HINT_HEADER } from '../../../src/rpc/serving/current-call.js'
+import { HINT_HEADER } from '../../../src/base/names.js'
 import type { Finding } from './compare.js'
 
 interface Exclusion {

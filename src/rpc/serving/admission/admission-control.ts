@@ -66,7 +66,7 @@ export class AdmissionControl {
       return undefined
     }
     ticket.isPlainStream = call.output !== undefined && !service.shedStreams.has(call.method)
-    const method = call.eventHandler === undefined ? service.methodLoads.of(call.method) : undefined
+    const method = call.task === undefined ? service.methodLoads.of(call.method) : undefined
     if (!this.#fitsLimits(call, service, method, now)) return undefined
     service.load.add(call.places)
     this.load.add()
@@ -137,9 +137,9 @@ export class AdmissionControl {
     return withoutStack(() => new RpcError(code, `node '${node}' ${what}`, { executed: 'no', node, limit, reason }))
   }
 
-  /** Returns false if the call was refused. A queued call is served again, and an event is charged to its subscribers. */
+  /** Returns false if the call was refused. A queued call is served again, and a relay charges its tasks itself. */
   #holdArguments(call: IncomingCall, service: CallableService | undefined): boolean {
-    if (service === undefined || service.carriesEvents || call.ticket.releaseMemory !== undefined) return true
+    if (service === undefined || service.relay !== undefined || call.ticket.releaseMemory !== undefined) return true
     const { budget, node } = this.#options
     const held = holdArguments(budget, handlersAccount(node, nameOf(call)), call)
     if (typeof held !== 'string') call.ticket.releaseMemory = held
@@ -246,7 +246,7 @@ export class AdmissionControl {
       )
     const { callable } = service
     const method =
-      call.eventHandler === undefined ? callable.find(call.method) : { handler: call.eventHandler, isStream: false }
+      call.task === undefined ? callable.find(call.method) : { handler: call.task.handler, isStream: false }
     if (method === undefined) {
       const what = `has no method ${describe(call.method)} in '${call.service}'`
       const hint =

@@ -2,10 +2,10 @@
 import type { MemoryBudget } from '../../../base/memory-budget.js'
 import type { IncomingCall } from '../incoming-call.js'
 
-/** What other processes may make one method or subscriber hold, however much memory there is. */
+/** What other processes may make one method or task hold, however much memory there is. */
 const REMOTE_BYTES_MAX = 2 ** 30
 
-/** `name` is that of a method or of subscribers. */
+/** `name` is that of a method or of tasks. */
 export function handlersAccount(node: string, name: string): string {
   return `the handlers of ${name} on '${node}'`
 }
