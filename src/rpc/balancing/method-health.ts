@@ -4,14 +4,12 @@
  * nothing about reads.
  */
 import { countsAsInstanceFailure, isNoReplyCode } from '../../base/error-codes.js'
-import type { RpcError } from '../../base/errors.js'
-import { declaredCode } from '../../base/errors.js'
+import { declaredCode, type RpcError } from '../../base/errors.js'
 import { ITEM_TIMED_OUT, isOverdueAfter, SUPERSEDED } from '../api/call-failure.js'
 import type { CallRequest } from '../api/call-request.js'
 import type { CandidateLoad, MeasuredCall } from '../api/directory.js'
-import type { InstanceHealth } from './instance-health.js'
+import { type InstanceHealth, Trials } from './instance-health.js'
 import type { MethodNorm } from './method-norm.js'
-import { Trials } from './trials.js'
 
 /** The weight of the latest call in the failure rate and in the mean latency. */
 const WEIGHT = 0.1

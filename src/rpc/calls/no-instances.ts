@@ -1,7 +1,7 @@
 import { RpcError, tryOrUndefined } from '../../base/errors.js'
 import { incompatibilityOf, listVersions } from '../../base/versions.js'
+import { isKeyed } from '../api/call-options.js'
 import type { Directory, Selection } from '../api/directory.js'
-import { isKeyed } from '../balancing/query.js'
 import type { Call } from './call.js'
 
 const NODES_SHOWN = 8

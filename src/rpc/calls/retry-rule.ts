@@ -8,7 +8,7 @@ import { type Executed, type FailedAttempt, isRpcError, RpcError } from '../../b
 import { callError, type FailedCall } from '../api/call-failure.js'
 import { isIdempotentOn } from '../api/call-request.js'
 import type { Candidate } from '../api/directory.js'
-import { usesDefaultStrategy } from '../balancing/query.js'
+import { usesDefaultStrategy } from '../balancing/balancer.js'
 import type { Call } from './call.js'
 
 /** A call that is retried for hours keeps only its newest attempts. */

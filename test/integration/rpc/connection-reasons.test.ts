@@ -1,7 +1,7 @@
 /** The `reason` of a call whose connection could not be opened. `shoal doctor` relies on it instead of on the message. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
-import { reasonOfRefusedHello } from '../../../src/rpc/channel/requests.js'
+import { reasonOfRefusedHello } from '../../../src/rpc/channel/messages.js'
 import { resolveCodec } from '../../../src/rpc/codec/codec.js'
 import { detailsToPayload } from '../../../src/rpc/codec/remote-payload.js'
 import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.js'

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import type { RemoteAttempt } from '../../../src/rpc/channel/attempt.js'
-import { SentOneWayCalls } from '../../../src/rpc/channel/pending-calls.js'
+import { SentOneWayCalls } from '../../../src/rpc/channel/call-tables.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 let net: TestNetwork

@@ -4,10 +4,10 @@
  * cannot take them all. Calls with low priority leave an eighth of the slots to other calls.
  */
 
-import { FinishedCalls } from '../finished-calls.js'
+import { FinishedCalls } from '../../api/call-counters.js'
 import { AdaptiveLimit } from './adaptive-limit.js'
-import { Backlog } from './backlog.js'
 import { BusyKeys } from './busy-keys.js'
+import { Backlog } from './normal-traffic.js'
 
 /** A fixed concurrency limit, and the calls that count toward it. */
 export interface Capacity {

@@ -2,72 +2,15 @@
  * Limits the low-priority calls of one method from the first call on, while normal calls use the service. The limit
  * keeps growing until normal calls are delayed. It then admits only as many calls as can finish within a target latency.
  */
-import type { Backlog } from './backlog.js'
-import { type Capacity, Load, type MethodSlotsTable, slotsFor } from './capacity.js'
-import { LatencyMean } from './latency-mean.js'
 
-/** A service is in use after two normal calls within `windowMs`. A burst, such as a batch's setup, counts as one call. */
-const IN_USE = { windowMs: 5_000, burstMs: 250 } as const
-/** Infrequent calls that end at once, such as health checks, wait for nothing that a batch could take away. */
-const HEALTH_CHECK = { gapMs: 100, latencyMs: 2 } as const
-/** Normal calls count as delayed for this long after a shed call or an unusual backlog. */
-const DELAYED_MS = 3_000
+import { type Capacity, Load, slotsFor } from './capacity.js'
+import { LatencyMean } from './latency-mean.js'
+import type { NormalTraffic } from './normal-traffic.js'
+
 /** The limit starts at `min`. In each round, it can grow to `growth` times the number of running calls. */
 const LIMIT = { min: 2, growth: 4, roundMs: 50, targetMs: 500, recentCalls: 8 } as const
 /** Calls that take longer than `callMs` finish too late to guide the limit, so it doubles every `doublingMs` instead. */
 const SLOW = { callMs: 750, doublingMs: 400 } as const
-
-/** Tracks whether normal calls use a service, and whether they are delayed. */
-export class NormalTraffic {
-  /** When a normal call was last shed, or a backlog was last unusual. */
-  delayedAt: number = Number.NEGATIVE_INFINITY
-  /** When a batch last used its whole limit, and could have caused a delay. */
-  batchAt: number = Number.NEGATIVE_INFINITY
-  inUseUntil: number = Number.NEGATIVE_INFINITY
-  readonly #methods: MethodSlotsTable
-  #count = 0
-  #startedAt = Number.NEGATIVE_INFINITY
-  #gapMs = 0
-  #usedAt = Number.NEGATIVE_INFINITY
-  #wasHealthCheck = false
-
-  constructor(methods: MethodSlotsTable) {
-    this.#methods = methods
-  }
-
-  recordStart(backlog: Backlog, now: number): void {
-    backlog.add(now)
-    this.#count++
-    // A long gap fades over several calls, because the health checks of several callers can arrive together.
-    this.#gapMs = Math.max(Math.min(now - this.#startedAt, IN_USE.windowMs), this.#gapMs / 2)
-    this.#startedAt = now
-    // The duration of this call is not known yet, so the previous call stands in for it.
-    if ((this.#wasHealthCheck && this.#count === 1) || now - this.#usedAt < IN_USE.burstMs) return
-    this.inUseUntil = this.#usedAt + IN_USE.windowMs
-    this.#usedAt = now
-  }
-
-  recordEnd(backlog: Backlog, startedAt: number, now: number): void {
-    // A backlog peaks just before a call ends.
-    this.#sample(backlog, now)
-    backlog.remove(startedAt, now)
-    this.#count--
-    this.#wasHealthCheck = this.#gapMs > HEALTH_CHECK.gapMs && now - startedAt < HEALTH_CHECK.latencyMs
-  }
-
-  /** Finds the delays of calls that are still running. */
-  sampleBacklogs(now: number): void {
-    for (const { backlog } of this.#methods.byName.values()) this.#sample(backlog, now)
-  }
-
-  isDelayed(now: number): boolean {
-    return now - this.delayedAt < DELAYED_MS
-  }
-
-  #sample(backlog: Backlog, now: number): void {
-    if (backlog.sample(now, this.batchAt) === 'unusual') this.delayedAt = now
-  }
-}
 
 export class LowPriorityLimit implements Capacity {
   readonly load: Load = new Load()

@@ -1,8 +1,8 @@
 /** How the load balancer measures instances, and how it paces the calls that refresh its measurements. */
 import { describe, expect, it } from 'vitest'
 import { HealthTable } from '../../../../src/rpc/balancing/health-table.js'
+import { Trials } from '../../../../src/rpc/balancing/instance-health.js'
 import { Probes } from '../../../../src/rpc/balancing/probes.js'
-import { Trials } from '../../../../src/rpc/balancing/trials.js'
 import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.js'
 import { candidate, failure } from '../../../support/rpc/rpc-fakes.js'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { PendingCalls } from '../../../../src/rpc/channel/pending-calls.js'
+import { PendingCalls } from '../../../../src/rpc/channel/call-tables.js'
 
 interface Pending {
   id: number

@@ -26,7 +26,7 @@ import { AttemptHistory, isAtLimit } from './retry-rule.js'
 import { CALLS_AHEAD, type Rounds } from './round.js'
 import type { SlotQueue, Ticket } from './slot-queue.js'
 
-interface DispatcherParts {
+interface RetryLoopParts {
   readonly node: string
   readonly rounds: Rounds
   readonly queue: SlotQueue
@@ -40,10 +40,10 @@ const ABANDONED_AFTER_MS = 250
 /** The heap that a waiting call takes. Its serialized arguments are outside the heap. */
 const WAITING_CALL_BYTES = 3_000
 
-export class Dispatcher {
-  readonly #parts: DispatcherParts
+export class RetryLoop {
+  readonly #parts: RetryLoopParts
 
-  constructor(parts: DispatcherParts) {
+  constructor(parts: RetryLoopParts) {
     this.#parts = parts
   }
 

@@ -1,8 +1,4 @@
-/**
- * The calls in flight on one connection, in a table indexed by the low bits of the call ID. IDs only increase (modulo
- * 2^32), so they show which of two requests was sent first, and a late reply cannot match the call that now occupies
- * its slot. Calls have no timers of their own: a periodic sweep finds the expired ones.
- */
+/** The tables in which the two sides of a connection find their calls by ID. */
 import { withoutStack } from '../../base/error-values.js'
 import { RpcError } from '../../base/errors.js'
 import { nameOf } from '../api/call-request.js'
@@ -12,6 +8,11 @@ import type { RemoteAttempt } from './attempt.js'
 
 const SLOTS_MIN = 64
 
+/**
+ * The calls that a caller has in flight, in a table indexed by the low bits of the call ID. IDs only increase (modulo
+ * 2^32), so they show which of two requests was sent first, and a late reply cannot match the call that now occupies
+ * its slot. Calls have no timers of their own: a periodic sweep finds the expired ones.
+ */
 export class PendingCalls<T extends Pick<RemoteAttempt, 'id' | 'deadlineAt'>> {
   readonly #sizeMax: number
   #slots: (T | undefined)[] = new Array<T | undefined>(SLOTS_MIN).fill(undefined)
@@ -178,5 +179,43 @@ export class SentOneWayCalls {
       if (lastAcceptedId === 0 || isLaterId(id, lastAcceptedId)) this.refuse(id, head)
     // An accepted call may have overtaken a fragmented one, whose refusal then arrives before the next pong.
     if ([...this.unconfirmed.values()].every((call) => call?.isFragmented !== true)) this.confirm(this.unconfirmedId)
+  }
+}
+
+/**
+ * The calls that a callee is running, or the streams of calls.
+ *
+ * A plain `Map` would retain finished calls and their arguments until the next full garbage collection, because the
+ * hash tables that V8 has replaced keep their entries. This table stores each entry in a slot, and empties the slot when
+ * the entry is deleted.
+ */
+export class CallTable<Entry> {
+  readonly #slots = new Map<number, { entry: Entry | undefined }>()
+
+  get size(): number {
+    return this.#slots.size
+  }
+
+  has(id: number): boolean {
+    return this.#slots.has(id)
+  }
+
+  get(id: number): Entry | undefined {
+    return this.#slots.get(id)?.entry
+  }
+
+  set(id: number, entry: Entry): void {
+    this.#slots.set(id, { entry })
+  }
+
+  delete(id: number): void {
+    const slot = this.#slots.get(id)
+    if (slot === undefined) return
+    slot.entry = undefined
+    this.#slots.delete(id)
+  }
+
+  *values(): IterableIterator<Entry> {
+    for (const { entry } of this.#slots.values()) if (entry !== undefined) yield entry
   }
 }

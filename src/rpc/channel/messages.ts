@@ -1,18 +1,34 @@
 /**
- * The hello and request messages at both ends. The caller's functions write the hello, check the welcome and write
- * requests. The callee's functions check the hello and decode the arguments of a request.
+ * Writes and reads the messages of a connection, at both ends. The caller writes the hello and the requests, and checks
+ * the welcome. The callee checks the hello, decodes the arguments of a request, and writes the replies.
  */
-import type { RpcError } from '../../base/errors.js'
+import { type RemoteFailure, RpcError } from '../../base/errors.js'
 import { CHARGED_ABOVE_BYTES } from '../../base/memory-budget.js'
 import { messageOf, NAME_BYTES_MAX } from '../../base/names.js'
 import { tooManyArguments } from '../api/call-options.js'
 import { nameOf, reliesOnContractOf } from '../api/call-request.js'
-import { decodedSize, decodePart, type PayloadCodec, PayloadError } from '../codec/codec.js'
-import { detailsFromPayload } from '../codec/remote-payload.js'
+import { codecForPeer, decodedSize, decodePart, type PayloadCodec, PayloadError } from '../codec/codec.js'
+import {
+  detailsFromPayload,
+  detailsToPayload,
+  refusalToPayload,
+  remoteFailureToPayload,
+} from '../codec/remote-payload.js'
+import { sendError } from '../codec/values.js'
 import { handlersAccount } from '../serving/admission/argument-memory.js'
 import type { IncomingCall } from '../serving/incoming-call.js'
+import { closeStreams } from '../streams/user-streams.js'
 import type { Span } from '../wire/bytes.js'
-import { type Credit, decodeErrorHead, encodeRequestHead, NO_HEADERS, type ReceivedHead } from '../wire/envelope.js'
+import {
+  type Credit,
+  decodeErrorHead,
+  type ErrorHead,
+  encodeErrorHead,
+  encodeGoingAway,
+  encodeRequestHead,
+  NO_HEADERS,
+  type ReceivedHead,
+} from '../wire/envelope.js'
 import { Feature, FrameKind, HEAD_BYTES, OWN_FEATURES } from '../wire/frame.js'
 import { HEADERS_LIMIT, headersFit, tryHeadersBytes } from '../wire/headers.js'
 import {
@@ -20,6 +36,7 @@ import {
   type ConnectionProof,
   decodeWelcome,
   encodeHello,
+  encodeWelcome,
   featureMismatch,
   type Hello,
   helloMismatch,
@@ -29,8 +46,9 @@ import {
   type RpcIdentity,
   type Welcome,
 } from '../wire/hello.js'
-import { ARGUMENTS_MAX, type RpcLimits } from '../wire/limits.js'
+import { ARGUMENTS_MAX, FRAME_BYTES_MAX, type RpcLimits } from '../wire/limits.js'
 import { INLINE_METHOD, OutgoingMethods } from '../wire/method-table.js'
+import { encodeReplyMetadata, type ReplyMetadata } from '../wire/reply-metadata.js'
 import type { RemoteAttempt } from './attempt.js'
 import type { Transport } from './channel.js'
 import type { FrameWriter } from './frame-writer.js'
@@ -39,6 +57,8 @@ const TTL_MS_MAX = 0xffff_ffff
 /** An upper bound on the size of flags, TTL, method number, both names, initial credit and stream argument position. */
 const HEAD_BYTES_MAX = 8 + 2 * (2 + NAME_BYTES_MAX) + 8 + 1
 const KEY_HASH_BYTES = 4
+/** The space reserved in an error frame for everything but the payload. It fits the longest message in UTF-8. */
+const ERROR_HEAD_BYTES_MAX = 25_000
 
 /** The code and message with which a refused call fails. */
 export type RequestRefusal = Pick<RpcError, 'code' | 'message'> & { readonly reason?: string }
@@ -222,4 +242,83 @@ export function readArguments(
   if (args.length > ARGUMENTS_MAX) return { code: 'INVALID_ARGUMENT', message: tooManyArguments(args.length) }
   call.argumentBytes = decodedSize(codec, end - start)
   return args
+}
+
+type ErrorFields = Partial<Pick<RpcError, 'data' | 'limit' | 'reason'>> & { readonly statedName?: string | undefined }
+
+/**
+ * Writes the frames that a callee sends. Every call gets an answer. A result that cannot be encoded, or that exceeds the
+ * caller's size limit, becomes an error with `executed: 'yes'`.
+ */
+export class ReplyWriter {
+  readonly #writer: FrameWriter
+  readonly #codec: PayloadCodec
+  /** The largest message that the caller accepts, as announced in its hello. */
+  frameBytesMax: number = FRAME_BYTES_MAX
+
+  constructor(writer: FrameWriter, codec: PayloadCodec) {
+    this.#writer = writer
+    this.#codec = codec
+  }
+
+  welcome(welcome: Welcome): void {
+    const mark = this.#writer.openFrame(FrameKind.welcome, 0, 0)
+    encodeWelcome(this.#writer.body, welcome)
+    this.#writer.closeFrame(mark)
+  }
+
+  /** Tells the caller the id of the last request that was accepted. */
+  goingAway(lastAcceptedId: number): void {
+    const mark = this.#writer.openFrame(FrameKind.goingAway, 0, 4)
+    encodeGoingAway(this.#writer.body, lastAcceptedId)
+    this.#writer.closeFrame(mark)
+  }
+
+  metadata(id: number, entries: ReplyMetadata): void {
+    const mark = this.#writer.openFrame(FrameKind.replyMetadata, id, 0)
+    encodeReplyMetadata(this.#writer.body, entries)
+    this.#writer.closeFrame(mark)
+  }
+
+  error(id: number, head: ErrorHead & ErrorFields, remote: RemoteFailure | undefined): void {
+    const payload = this.#errorPayload(head, remote)
+    const mark = this.#writer.openFrame(FrameKind.error, id, payload.length)
+    encodeErrorHead(this.#writer.body, head)
+    this.#writer.closeWith(mark, payload)
+  }
+
+  #errorPayload({ data, limit, reason, statedName }: ErrorFields, remote: RemoteFailure | undefined): Uint8Array {
+    const bytesMax = this.frameBytesMax - ERROR_HEAD_BYTES_MAX
+    if (remote !== undefined) return remoteFailureToPayload(this.#codec, remote, bytesMax)
+    if (limit === undefined && reason === undefined) return refusalToPayload(this.#codec, data, bytesMax)
+    return detailsToPayload(this.#codec, { limit, reason, ...(statedName && { statedName }) }, bytesMax)
+  }
+
+  /** Throws if the data cannot be serialized or is too large. */
+  checkErrorData(data: unknown): void {
+    const bytesMax = this.frameBytesMax - ERROR_HEAD_BYTES_MAX
+    const { length } = this.#codec.encode(data, 'error.data', bytesMax)
+    if (length > bytesMax)
+      throw new RangeError(`the data is ${length} bytes, but the limit is ${bytesMax}: send less data`)
+  }
+
+  /** Writes a result, or writes nothing and returns the error to send instead. */
+  result(id: number, value: unknown, whyNoRoom?: () => string | undefined): RpcError | undefined {
+    let payload: Uint8Array
+    try {
+      payload = codecForPeer(this.#codec, this.#writer.payloadForm).encode(value, 'result', this.frameBytesMax)
+    } catch (error) {
+      closeStreams(value)
+      return sendError(error)
+    }
+    if (HEAD_BYTES + payload.length > this.frameBytesMax) {
+      const message = `the result is ${payload.length} bytes, but the caller accepts at most ${this.frameBytesMax}: return less data, or use a stream of small chunks`
+      return new RpcError('TOO_LARGE', message, { executed: 'yes' })
+    }
+    const why = payload.length > CHARGED_ABOVE_BYTES ? whyNoRoom?.() : undefined
+    if (why !== undefined) return new RpcError('OVERLOADED', `the result was not sent: ${why}`, { executed: 'yes' })
+    const mark = this.#writer.openFrame(FrameKind.reply, id, payload.length)
+    this.#writer.closeWith(mark, payload)
+    return undefined
+  }
 }
