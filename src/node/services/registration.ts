@@ -14,7 +14,7 @@ import {
 } from '../../registry/index.js'
 import type { Admission } from '../../rpc/index.js'
 import { TIMEOUT_RULES, type TimeoutOptions } from './operation-options.js'
-import { type CommandDetails, ServiceRunner, type ServiceRunnerParts } from './service-runner.js'
+import type { CommandDetails, ServiceRunner, ServiceRunnerParts } from './service-runner.js'
 
 /** The state of a service on this node. */
 export interface ServiceHealth {
@@ -46,10 +46,10 @@ export class Registration implements AsyncDisposable {
   #stopped: Promise<void> | undefined
 
   /** @internal Use `node.provide`. */
-  constructor(parts: ServiceRunnerParts) {
+  constructor(parts: ServiceRunnerParts, runner: ServiceRunner) {
     this.service = parts.service
     this.#parts = parts
-    this.#runner = new ServiceRunner(parts)
+    this.#runner = runner
   }
 
   get status(): ServiceStatus {
@@ -61,14 +61,9 @@ export class Registration implements AsyncDisposable {
     return this.#runner.state.admin
   }
 
-  /**
-   * Whether calls are admitted now.
-   * @internal
-   */
+  /** @internal */
   admission(): Admission {
-    const { status } = this.#runner
-    if (status === 'draining') return this.#runner.isTerminated ? 'drained' : 'draining'
-    return status === 'running' ? status : 'unavailable'
+    return this.#runner.admission
   }
 
   /** Why the service is paused or failed. */

@@ -19,7 +19,7 @@ import {
   type ResolvedHealthCheck,
   type ServiceStatus,
 } from '../../registry/index.js'
-import { outsideRequest, type Rpc } from '../../rpc/index.js'
+import { type Admission, outsideRequest, type Rpc } from '../../rpc/index.js'
 import { HealthProbe } from './health-probe.js'
 import { type ServiceHook, ServiceHooks } from './service-hooks.js'
 
@@ -116,6 +116,13 @@ export class ServiceRunner {
    */
   get status(): ServiceStatus {
     return this.#isOperatorDrained(this.#state) ? 'draining' : this.#state.status
+  }
+
+  /** Whether calls are admitted now. */
+  get admission(): Admission {
+    const { status } = this
+    if (status === 'draining') return this.isTerminated ? 'drained' : 'draining'
+    return status === 'running' ? status : 'unavailable'
   }
 
   /** The status for readiness. A service that already takes calls is `starting` until its first health check passes. */

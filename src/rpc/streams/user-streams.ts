@@ -38,7 +38,7 @@ import {
 
 /** True for what `for await` can read: async generators, readable streams of Node.js and of the web. */
 export function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {
-  return has(value, Symbol.asyncIterator)
+  return typeof value === 'object' && typeof (value as AsyncIterable<unknown>)?.[Symbol.asyncIterator] === 'function'
 }
 
 /** Starts to read a stream. The iterator's `return()` closes the stream immediately, even before or during a read. */

@@ -10,15 +10,8 @@ import { FrameKind, HEAD_BYTES, LENGTH_BYTES, MORE_FLAG, PREAMBLE_BYTES } from '
 
 /** Input that is read after a longer gap than this may have waited in the socket buffer. */
 export const PAUSE_MS = 50
-/** A read of more bytes than this also indicates a backlog. */
-const BACKLOG_BYTES = 65_536
 /** Bounds the work of one scan, because a caller could send nothing but cancel frames. */
 const CANCELS_MAX = 4_096
-
-/** Whether `length` bytes that arrive `pauseMs` after the previous ones may have waited. */
-export function isLate(pauseMs: number, length: number): boolean {
-  return pauseMs > PAUSE_MS || (pauseMs > 0 && length > BACKLOG_BYTES)
-}
 
 /** Voids the requests whose cancel frame is also in the span. The span must start at a frame boundary. */
 export function voidCancelled(span: Span): void {
