@@ -73,15 +73,13 @@ export class CallSeries implements CallListener {
   // known.
   readonly called = (ms: number, call: CallRequest, error: unknown): void => {
     const series = this.#seriesOf(call, error === undefined && call.stream === true)
-    if (error === undefined) series.called.addSuccess(ms)
-    else series.called.addFailure(ms, series.failureOf(error, declaredCode(error, call.listed)))
+    series.called.of(error === undefined ? OK : series.failureOf(error, declaredCode(error, call.listed))).add(ms)
   }
 
   readonly attempted = (call: CallRequest, error: RpcError | undefined): void => {
     // A one-way call succeeds even if the method does not exist, so it does not prove that the method is known.
     const series = this.#seriesOf(call, hasRun(error) && !call.cast)
-    if (error === undefined) series.succeeded++
-    else series.addFailedAttempt(series.failureOf(error, declaredCode(error, call.listed)))
+    series.attempts.of(error === undefined ? OK : series.failureOf(error, declaredCode(error, call.listed))).value++
   }
 
   /**
@@ -91,8 +89,7 @@ export class CallSeries implements CallListener {
     const isEvent = call.task !== undefined
     const series = this.#seriesOf(call, isEvent || hasRun(error), isEvent ? this.#ofEvents : this.#ofCalls)
     const durations = isEvent ? series.processed : series.served
-    if (error === undefined) durations.addSuccess(ms)
-    else durations.addFailure(ms, series.failureOf(error, call.listedError))
+    durations.of(error === undefined ? OK : series.failureOf(error, call.listedError)).add(ms)
   }
 
   #seriesOf(name: MethodName, isKnown: boolean, table: Set<MethodSeries> = this.#ofCalls): MethodSeries {
@@ -134,40 +131,32 @@ interface Outcome {
   readonly listed?: string | undefined
 }
 
+const OK: Outcome = { code: 'OK' }
+
 class MethodSeries implements MethodName {
   readonly service: string
   readonly method: string
   readonly group: string | undefined
-  /** The value of the `rpc.method` attribute. */
-  readonly name: string
-  readonly called: OutcomeHistograms
-  readonly served: OutcomeHistograms
-  readonly processed: OutcomeHistograms
-  /** The number of successful attempts. */
-  succeeded = 0
+  readonly called: ByOutcome<DurationHistogram>
+  readonly served: ByOutcome<DurationHistogram>
+  readonly processed: ByOutcome<DurationHistogram>
+  readonly attempts: ByOutcome<{ readonly attributes: Attributes; value: number }>
   /** The time of the first scrape after the latest call. */
   idleSince: number | undefined
-  readonly #failedAttempts = new Map<string, { readonly attributes: Attributes; value: number }>()
   readonly #listedCodes = new Set<string>()
 
+  /** `name` is the value of the attribute `rpc.method`. */
   constructor({ service, method, group }: MethodName, name: string, { called, served, processed }: CallSinks) {
     this.service = service
     this.method = method
     this.group = group
-    this.name = name
     const call = { 'rpc.system.name': SYSTEM, 'rpc.method': name }
-    this.called = new OutcomeHistograms({
-      attributes: call,
-      sink: called,
-      attributesOf: (outcome) => ({
-        ...statusOf(outcome),
-        ...(outcome.executed && { 'shoal.executed': outcome.executed }),
-      }),
-    })
-    this.served = new OutcomeHistograms({ attributes: call, sink: served, attributesOf: statusOf })
     const event = { ...messagingAttributes('process', 'process'), 'messaging.destination.template': method || OTHER }
-    const attributes = group ? { ...event, 'messaging.consumer.group.name': group } : event
-    this.processed = new OutcomeHistograms({ attributes, sink: processed, attributesOf: () => ({}) })
+    const handler = group ? { ...event, 'messaging.consumer.group.name': group } : event
+    this.called = histograms(call, called, (outcome) => ({ ...statusOf(outcome), ...executedOf(outcome) }))
+    this.served = histograms(call, served, statusOf)
+    this.processed = histograms(handler, processed, () => ({}))
+    this.attempts = new ByOutcome(statusOf, (status) => ({ attributes: { 'rpc.method': name, ...status }, value: 0 }))
   }
 
   /** Middleware may fail a call with an arbitrary error, which is recorded under the code `_OTHER`. */
@@ -178,63 +167,56 @@ class MethodSeries implements MethodName {
     if (this.#listedCodes.size < LISTED_CODES_MAX) this.#listedCodes.add(listed)
     return { code, executed, listed: this.#listedCodes.has(listed) ? listed : OTHER }
   }
-
-  addFailedAttempt(outcome: Outcome): void {
-    const key = `${outcome.code} ${outcome.listed ?? ''}`
-    const count = this.#failedAttempts.get(key)
-    if (count === undefined) this.#failedAttempts.set(key, { attributes: statusOf(outcome), value: 1 })
-    else count.value++
-  }
-
-  /** Returns the number of attempts for each outcome. */
-  attempts(): { readonly attributes: Attributes; readonly value: number }[] {
-    const succeeded = this.succeeded === 0 ? [] : [{ attributes: statusOf({ code: 'OK' }), value: this.succeeded }]
-    return [...succeeded, ...this.#failedAttempts.values()].map(({ attributes, value }) => ({
-      attributes: { 'rpc.method': this.name, ...attributes },
-      value,
-    }))
-  }
 }
 
 function statusOf({ code, listed }: Outcome): Attributes {
   return { 'rpc.status_code': code, ...(listed && { 'shoal.listed_error': listed }) }
 }
 
-interface OutcomeOptions {
-  readonly attributes: Attributes
-  readonly sink: DurationSink | undefined
-  /** Returns the additional attributes for an outcome. */
-  readonly attributesOf: (outcome: Outcome) => Attributes
+function executedOf({ executed }: Outcome): Attributes {
+  return executed ? { 'shoal.executed': executed } : {}
 }
 
-/** The duration histograms of one method, one for each outcome. */
-class OutcomeHistograms {
-  readonly #options: OutcomeOptions
-  #succeeded: DurationHistogram | undefined
-  readonly #failed = new Map<string, DurationHistogram>()
+/** Returns the attributes that an outcome adds to a series. Outcomes with equal attributes share their series. */
+type AttributesOf = (outcome: Outcome) => Attributes
 
-  constructor(parts: OutcomeOptions) {
-    this.#options = parts
+/** The series of one metric for one method, one for each outcome that has occurred. */
+class ByOutcome<Series> {
+  readonly #attributesOf: AttributesOf
+  readonly #create: (attributes: Attributes) => Series
+  #succeeded: Series | undefined
+  readonly #failed = new Map<string, Series>()
+
+  constructor(attributesOf: AttributesOf, create: (attributes: Attributes) => Series) {
+    this.#attributesOf = attributesOf
+    this.#create = create
   }
 
-  addSuccess(ms: number): void {
-    const { attributes, sink, attributesOf } = this.#options
-    this.#succeeded ??= new DurationHistogram({ ...attributes, ...attributesOf({ code: 'OK' }) }, sink)
-    this.#succeeded.add(ms)
+  of(outcome: Outcome): Series {
+    if (outcome === OK) {
+      this.#succeeded ??= this.#create(this.#attributesOf(OK))
+      return this.#succeeded
+    }
+    const attributes = this.#attributesOf(outcome)
+    const key = Object.values(attributes).join(' ')
+    const series = this.#failed.get(key) ?? this.#create(attributes)
+    this.#failed.set(key, series)
+    return series
   }
 
-  addFailure(ms: number, outcome: Outcome): void {
-    const { attributes, sink, attributesOf } = this.#options
-    const more = { ...attributesOf(outcome), 'error.type': outcome.code }
-    const key = Object.values(more).join(' ')
-    const times = this.#failed.get(key) ?? new DurationHistogram({ ...attributes, ...more }, sink)
-    this.#failed.set(key, times)
-    times.add(ms)
-  }
-
-  all(): readonly DurationHistogram[] {
+  all(): Series[] {
     return this.#succeeded === undefined ? [...this.#failed.values()] : [this.#succeeded, ...this.#failed.values()]
   }
+}
+
+function histograms(
+  common: Attributes,
+  sink: DurationSink | undefined,
+  own: AttributesOf,
+): ByOutcome<DurationHistogram> {
+  const attributesOf: AttributesOf = (outcome) =>
+    outcome === OK ? own(OK) : { ...own(outcome), 'error.type': outcome.code }
+  return new ByOutcome(attributesOf, (attributes) => new DurationHistogram({ ...common, ...attributes }, sink))
 }
 
 /** Whether the outcome proves that a handler ran, and therefore that the method exists. */

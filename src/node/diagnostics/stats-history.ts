@@ -55,12 +55,10 @@ export class StatsHistory {
   readonly #sources: CounterSources
   readonly #timer: Timer
   readonly #samples: Sample[]
-  #latest: CounterSnapshot
 
   constructor({ clock, rpc, events }: CounterSources) {
     this.#sources = { clock, rpc, events }
-    this.#latest = snapshotCounters(this.#sources)
-    this.#samples = [{ reading: this.#latest, counts: new Map(), stats: undefined }]
+    this.#samples = [{ reading: snapshotCounters(this.#sources), counts: new Map(), stats: undefined }]
     this.#timer = clock.setInterval(() => this.#takeSample(), INTERVAL_MS)
     this.#timer.unref()
   }
@@ -110,15 +108,15 @@ export class StatsHistory {
 
   #takeSample(): void {
     const { clock, rpc } = this.#sources
-    const lateMs = clock.monotonicMs() - this.#latest.at - INTERVAL_MS
+    const latest = (this.#samples.at(-1) as Sample).reading
+    const lateMs = clock.monotonicMs() - latest.at - INTERVAL_MS
     // Ignore early ticks. `shoal/testing` also fires this timer whenever a test advances the clock.
     if (lateMs < -INTERVAL_MS / 100) return
     const reading = snapshotCounters(this.#sources)
-    const stats = { ...statsBetween(this.#latest, reading, this.#sources), loopLagMs: Math.max(0, lateMs) }
+    const stats = { ...statsBetween(latest, reading, this.#sources), loopLagMs: Math.max(0, lateMs) }
     const counts = new Map(
       [...rpc.services.counters.all(), ...rpc.calls.counters.all()].map((tally) => [tally, countsOf(tally)]),
     )
-    this.#latest = reading
     if (this.#samples.push({ reading, counts, stats }) > INTERVALS + 1) this.#samples.shift()
   }
 }

@@ -4,7 +4,14 @@
  */
 import { OTHER } from '../../metrics/call-series.js'
 import { Percentiles } from './percentiles.js'
-import { type Durations, type Party, TRAFFIC_ROWS_MAX, type Traffic } from './traffic.js'
+import {
+  type Durations,
+  type EdgeTraffic,
+  type Party,
+  type ServedTraffic,
+  TRAFFIC_ROWS_MAX,
+  type Traffic,
+} from './traffic.js'
 
 /** From this many rows on, new methods and events share one row for each pair of parties. */
 const NAMED_ROWS_MAX = 150
@@ -71,39 +78,20 @@ class ServedRow extends CallRow {
   refused = 0
   readonly own = new DurationSum()
   uploads: { readonly latency: DurationSum; readonly own: DurationSum } | undefined
-  readonly by: Party
-  readonly method: string
-
-  constructor(by: Party, method: string) {
-    super()
-    this.by = by
-    this.method = method
-  }
 }
 
-class EdgeRow extends CallRow {
-  readonly from: Party
-  readonly to: Party
-  readonly method: string
-
-  constructor({ from, to }: EdgeSample, method: string) {
-    super()
-    this.from = from
-    this.to = to
-    this.method = method
-  }
-}
+type EdgeRow = CallRow & Pick<EdgeTraffic, 'from' | 'to' | 'method'>
 
 export class TrafficTable {
-  readonly #served = new Map<string, ServedRow>()
+  readonly #served = new Map<string, ServedRow & Pick<ServedTraffic, 'by' | 'method'>>()
   readonly #edges = new Map<string, EdgeRow>()
   #unknownRows = 0
   #omitted = 0
 
   addServed(by: Party, { method, outcome, code, ms, ownMs }: ServedSample, isUpload = false): void {
     const prefix = (outcome === 'running' ? 'running' : '') + keyOf(by)
-    const row =
-      this.#served.get(prefix + method) ?? this.#addRow(this.#served, prefix, method, (name) => new ServedRow(by, name))
+    const create = (name: string) => Object.assign(new ServedRow(), { by, method: name })
+    const row = this.#served.get(prefix + method) ?? this.#addRow(this.#served, prefix, method, create)
     if (row === undefined) return
     if (outcome === 'refused') row.refused++
     else if (outcome !== 'running') row.count++
@@ -146,9 +134,11 @@ export class TrafficTable {
     return rows
   }
 
-  #addEdgeRow(prefix: string, sample: EdgeSample): EdgeRow | undefined {
-    if (sample.isKnown || this.#unknownRows++ < UNKNOWN_ROWS_MAX)
-      return this.#addRow(this.#edges, prefix, sample.method, (name) => new EdgeRow(sample, name))
+  #addEdgeRow(prefix: string, { from, to, method, isKnown }: EdgeSample): EdgeRow | undefined {
+    if (isKnown || this.#unknownRows++ < UNKNOWN_ROWS_MAX)
+      return this.#addRow(this.#edges, prefix, method, (name) =>
+        Object.assign(new CallRow(), { from, to, method: name }),
+      )
     this.#omitted++
     return undefined
   }
