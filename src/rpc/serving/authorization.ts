@@ -4,35 +4,11 @@
  */
 
 import { captureContext } from '../../base/async-context.js'
-import type { ShoalError } from '../../base/errors.js'
 import { createFault, FaultLimiter } from '../../base/faults.js'
 import { messageOf } from '../../base/names.js'
 import { isThenable } from '../../base/promises.js'
-import type { CallContext } from './call-context.js'
 import type { IncomingCall } from './incoming-call.js'
-
-/**
- * The result of the `authorize` hook. `true` allows the call. `false` or a string refuses the call with UNAUTHORIZED,
- * and the caller receives the string as `error.reason`.
- */
-export type AuthorizeVerdict = boolean | string
-
-/**
- * A hook that allows or refuses each incoming call, including local calls, before any middleware or handler runs. If
- * the hook throws, the call is refused.
- *
- * @example
- * ```ts
- * const authorize: Authorize = (call) => ('tenant' in call.headers ? true : 'tenant-missing')
- * ```
- */
-export type Authorize = (call: CallContext) => AuthorizeVerdict | PromiseLike<AuthorizeVerdict>
-
-interface AuthorizationOptions {
-  readonly hook: Authorize
-  readonly now: () => number
-  readonly onFailed: ((error: ShoalError) => void) | undefined
-}
+import type { Authorize, ServicesOptions } from './serving-options.js'
 
 /** A refused call. `reason` is the string that the hook returned, unless that string was empty. */
 export interface Denial {
@@ -40,22 +16,24 @@ export interface Denial {
 }
 
 export class Authorization {
-  readonly #options: AuthorizationOptions
+  readonly #hook: Authorize
+  readonly #onFault: ServicesOptions['onFault']
   /** The number of refused calls. `failed` counts those that were refused because the hook itself failed. */
   denied = 0
   failed = 0
   readonly #limiter: FaultLimiter
 
-  constructor(options: AuthorizationOptions) {
-    this.#options = options
-    this.#limiter = new FaultLimiter(options.now)
+  constructor(hook: Authorize, { now, onFault }: ServicesOptions) {
+    this.#hook = hook
+    this.#onFault = onFault
+    this.#limiter = new FaultLimiter(now)
   }
 
   /** Returns `undefined` if the call is allowed. Never throws or rejects. */
   check(call: IncomingCall): Denial | undefined | Promise<Denial | undefined> {
     try {
       // The hook gets its own async context, so that `enterWith` in the hook does not affect other calls.
-      const verdict: unknown = captureContext()(() => this.#options.hook(call))
+      const verdict: unknown = captureContext()(() => this.#hook(call))
       if (!isThenable(verdict)) return this.#denialOf(call, verdict)
       return Promise.resolve(verdict).then(
         (resolved: unknown) => this.#denialOf(call, resolved),
@@ -84,7 +62,7 @@ export class Authorization {
     if (this.#limiter.add('authorize') !== undefined) {
       const why = messageOf(cause, 'no reason given')
       const message = `authorize failed for ${service}.${method}, so the call was refused: ${why}`
-      this.#options.onFailed?.(createFault('HOOK_FAILED', 'authorize', message, cause))
+      this.#onFault?.(createFault('HOOK_FAILED', 'authorize', message, cause))
     }
     return { reason: undefined }
   }

@@ -3,7 +3,7 @@
  * returns. An error from the user's code becomes REMOTE, unless it is a refusal. An error that shoal created for this
  * call keeps its code. Handlers that outlive their call are tracked by `services.ts`.
  */
-import { ErrorPlaces, type UnexpectedError } from '../../base/error-places.js'
+import { ErrorPlaces } from '../../base/error-places.js'
 import { withoutStack } from '../../base/error-values.js'
 import { declaredCode, isRpcError, type RemoteFailure, RpcError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
@@ -24,7 +24,7 @@ import type { IncomingCall } from './incoming-call.js'
 import type { AnyFunction } from './methods.js'
 import { MiddlewareRunner } from './middleware.js'
 import type { CallableService } from './provided.js'
-import type { ServingOptions } from './serving-options.js'
+import type { ServicesOptions } from './serving-options.js'
 import {
   codeOf,
   framesOf,
@@ -36,25 +36,18 @@ import {
   tracesOf,
 } from './unexpected-errors.js'
 
-export interface HandlerRunnerOptions extends Pick<ServingOptions, 'exposeStacks' | 'onFault'> {
-  readonly node: string
-  readonly now: () => number
-  /** Reports an unexpected error once an hour for each source location and error code. */
-  readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
-}
-
 /** Formatting a stack trace doubles the cost of a failed call, so a flood of errors is only sampled for new places. */
 const STACK_READS = { burst: 1_000, perSecond: 200 } as const
 
 export class HandlerRunner {
-  readonly #options: HandlerRunnerOptions
+  readonly #options: ServicesOptions
   readonly #bugPlaces: ErrorPlaces
   readonly #errorPlaces: ErrorPlaces
   readonly #unsentErrors: ErrorPlaces
   readonly #stackReads: TokenBucket
   readonly #middleware: MiddlewareRunner
 
-  constructor(options: HandlerRunnerOptions) {
+  constructor(options: ServicesOptions) {
     this.#options = options
     this.#bugPlaces = new ErrorPlaces(options.now)
     this.#errorPlaces = new ErrorPlaces(options.now)

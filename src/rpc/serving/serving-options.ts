@@ -1,7 +1,29 @@
-/** The options of `Services`. */
+/** The options that all stages of an incoming call share. */
+
+import type { Clock } from '../../base/clock.js'
+import type { Deadlines } from '../../base/deadlines.js'
+import type { UnexpectedError } from '../../base/error-places.js'
 import type { ShoalError } from '../../base/errors.js'
-import type { Authorize } from './authorization.js'
+import type { MemoryBudget } from '../../base/memory-budget.js'
+import type { CallContext } from './call-context.js'
 import type { Middleware } from './middleware.js'
+
+/**
+ * The result of the `authorize` hook. `true` allows the call. `false` or a string refuses the call with UNAUTHORIZED,
+ * and the caller receives the string as `error.reason`.
+ */
+export type AuthorizeVerdict = boolean | string
+
+/**
+ * A hook that allows or refuses each incoming call, including local calls, before any middleware or handler runs. If
+ * the hook throws, the call is refused.
+ *
+ * @example
+ * ```ts
+ * const authorize: Authorize = (call) => ('tenant' in call.headers ? true : 'tenant-missing')
+ * ```
+ */
+export type Authorize = (call: CallContext) => AuthorizeVerdict | PromiseLike<AuthorizeVerdict>
 
 /**
  * A service whose calls start tasks. The tasks count as its calls, and the service charges their arguments itself. Its
@@ -14,6 +36,8 @@ export interface Relay {
 
 /** The options that apply to all incoming calls of a node. */
 export interface ServingOptions {
+  readonly node: string
+  readonly budget: MemoryBudget
   /** Middleware for every incoming call. It runs outside the middleware of the service. */
   readonly use?: readonly Middleware[] | undefined
   readonly authorize?: Authorize | undefined
@@ -29,4 +53,12 @@ export interface ServingOptions {
    * location, and a result that does not match its schema.
    */
   readonly onFault?: ((error: ShoalError) => void) | undefined
+  /** Reports an unexpected error once an hour for each source location and error code. */
+  readonly onUnexpectedError?: ((error: UnexpectedError) => void) | undefined
+}
+
+export interface ServicesOptions extends ServingOptions {
+  readonly now: () => number
+  readonly clock: Pick<Clock, 'setImmediate'>
+  readonly deadlines: Deadlines
 }

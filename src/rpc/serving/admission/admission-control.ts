@@ -6,7 +6,6 @@
 import { withoutStack } from '../../../base/error-values.js'
 import { isRpcError, type OverloadLimit, RpcError } from '../../../base/errors.js'
 import { DebugLog } from '../../../base/log.js'
-import type { MemoryBudget } from '../../../base/memory-budget.js'
 import { WITH_A_STREAM } from '../../../base/message-phrases.js'
 import { describe } from '../../../base/names.js'
 import { isCompatible } from '../../../base/versions.js'
@@ -17,6 +16,7 @@ import { CallWaits } from '../call-waits.js'
 import type { CallServer, IncomingCall } from '../incoming-call.js'
 import type { AnyFunction } from '../methods.js'
 import type { CallableService } from '../provided.js'
+import type { ServicesOptions } from '../serving-options.js'
 import type { Ending } from './adaptive-limit.js'
 import { AdmissionQueue, type AdmissionQueueOptions } from './admission-queue.js'
 import { handlersAccount, holdArguments } from './argument-memory.js'
@@ -28,23 +28,18 @@ import { LowPriorityLimit } from './low-priority-limit.js'
 const CUT_SHORT_MS = 10
 const log = new DebugLog('shoal:shedding')
 
-export interface AdmissionOptions extends Pick<AdmissionQueueOptions, 'now' | 'clock' | 'deadlines'> {
-  readonly node: string
-  readonly budget: MemoryBudget
-}
-
 type Reject = (call: IncomingCall, service: CallableService | undefined, refusal: RpcError) => void
 
 export class AdmissionControl {
   /** The calls of all services. */
   readonly load: Load = new Load()
   readonly queue: AdmissionQueue
-  readonly #options: AdmissionOptions
+  readonly #options: ServicesOptions
   readonly #reject: Reject
   refusedByGuards = 0
 
   /** A queued call is passed to `server` again when its turn has come. */
-  constructor(options: AdmissionOptions, server: CallServer, reject: Reject) {
+  constructor(options: ServicesOptions, server: CallServer, reject: Reject) {
     this.#options = options
     this.#reject = reject
     const shed: AdmissionQueueOptions['shed'] = (call, service, waitedMs) =>

@@ -8,14 +8,14 @@
  *   exceeds its queue budget is shed, and an overloaded queue starts its newest call first (adaptive LIFO). Calls of a cheap
  *   method overtake the others before they would be shed (`cheap-calls.ts`).
  */
+
 import { captureContext } from '../../../base/async-context.js'
-import type { Clock } from '../../../base/clock.js'
-import type { Deadlines } from '../../../base/deadlines.js'
 import type { RpcError } from '../../../base/errors.js'
 import { LinkedList } from '../../../base/linked-list.js'
 import { TaskBatcher } from '../../../base/task-batcher.js'
 import type { CallServer, IncomingCall, LoopShare } from '../incoming-call.js'
 import type { CallableService } from '../provided.js'
+import type { ServicesOptions } from '../serving-options.js'
 import { type Capacity, type Load, slotsFor } from './capacity.js'
 import { CheapCalls } from './cheap-calls.js'
 import { QueueBudget } from './queue-budget.js'
@@ -40,7 +40,7 @@ const LOOP_WAIT_MS_MIN = 20
 /** The gap between two sweeps grows by 1 ms per this many queued calls, which bounds their share of the time. */
 const SWEPT_CALLS_PER_MS = 200
 
-export interface AdmissionQueueOptions {
+export interface AdmissionQueueOptions extends Pick<ServicesOptions, 'now' | 'clock' | 'deadlines'> {
   readonly server: CallServer
   /** Refuses a call that has waited for a concurrency slot in vain. */
   readonly reject: (call: IncomingCall, service: CallableService, refusal: RpcError) => void
@@ -48,9 +48,6 @@ export interface AdmissionQueueOptions {
   readonly shed: (call: IncomingCall, service: CallableService, waitedMs: number) => void
   /** Refuses a call that was cancelled while it waited for the event loop. */
   readonly drop: (call: IncomingCall, service: CallableService) => void
-  readonly deadlines: Deadlines
-  readonly now: () => number
-  readonly clock: Pick<Clock, 'setImmediate'>
   /** The calls of all services. */
   readonly load: Load
 }
