@@ -52,19 +52,10 @@ export interface HandlerRun {
 }
 
 /** Starts the handler, and passes its outcome to `ended`. Returns false if the service refused the call immediately. */
-export function startHandler(
-  rpc: Pick<Rpc, 'monitor' | 'deadlines'>,
-  task: HandlerTask,
-  run: HandlerRun,
-  now: number,
-): boolean {
+export function startHandler(rpc: Rpc, task: HandlerTask, run: HandlerRun, now: number): boolean {
   const source = new HandlerSource(task, rpc.deadlines, run)
-  const call = new IncomingCall(
-    source,
-    { service: EVENTS_SERVICE, method: task.pattern },
-    run.from.caller,
-    now + task.timeoutMs,
-  )
+  const name = { service: EVENTS_SERVICE, method: task.pattern }
+  const call = new IncomingCall(source, name, run.from.caller, now + task.timeoutMs)
   call.args = run.args
   call.group = task.group
   call.accept({ cast: true, headers: run.from.headers })

@@ -32,7 +32,7 @@ it('treats a suspect node as busy only while the view can be refreshed', async (
   const members = ['alive', 'suspect', 'dead'].map((state) => ({ name: state, state }))
   const refresh = vi.fn().mockRejectedValue(new Error('no answer'))
   const cluster = { members, refresh, largeMeta: {}, serviceEvents: () => [], close: vi.fn() }
-  const rpc = { observe: vi.fn(), probe: vi.fn(), drainAll: vi.fn(), close: vi.fn() }
+  const rpc = { monitor: { listen: vi.fn() }, probe: vi.fn(), drainAll: vi.fn(), close: vi.fn() }
   const calls = new ClientCalls(cluster as never, rpc as never, systemClock, Date.now())
   expect(members.map(({ name }) => calls.isBusy(name))).toEqual([false, true, false])
   vi.setSystemTime(Date.now() + 1_000)

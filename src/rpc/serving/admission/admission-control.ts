@@ -90,23 +90,16 @@ export class AdmissionControl {
 
   /** Reports the latency of a handler to the adaptive limit. */
   measure(call: IncomingCall, thrown?: unknown): void {
-    const {
-      methodLoad,
-      concurrency,
-      checkedAt = 0,
-      nestedWaits,
-      isPlainStream,
-      keyLoad,
-      isMethodShedding,
-    } = call.ticket
-    if (methodLoad === undefined || call.hasSentItem || isPlainStream) return
+    const { ticket } = call
+    const { methodLoad, concurrency, checkedAt = 0, nestedWaits } = ticket
+    if (methodLoad === undefined || call.hasSentItem || ticket.isPlainStream) return
     if (!methodLoad.adaptive.wantsSample(concurrency)) return
     const now = this.#options.now()
     if (nestedWaits) methodLoad.adaptive.recordNestedWait(nestedWaits.totalMs(now, false), now - checkedAt)
-    if (keyLoad === 'quiet') {
+    if (ticket.keyLoad === 'quiet') {
       methodLoad.keys.recordQuietCall(concurrency, now - checkedAt)
       // Exempt calls would make the queue of the busy keys look faster, so the limit would admit calls that time out.
-      if (isMethodShedding && methodLoad.keys.hasSeparateQueues(methodLoad.adaptive.throughput)) return
+      if (ticket.isMethodShedding && methodLoad.keys.hasSeparateQueues(methodLoad.adaptive.throughput)) return
     }
     methodLoad.adaptive.recordEnd(concurrency, now - checkedAt, endingOf(call, thrown, now), now)
     if (methodLoad.adaptive.hasSeenQueueing) call.share?.watchLoop()
