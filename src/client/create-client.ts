@@ -1,5 +1,4 @@
 /** Creates a client, which calls the services of a cluster without joining it. */
-
 import { hostname } from 'node:os'
 import { outsideCalls } from '../base/async-context.js'
 import { invalidOption, ShoalError } from '../base/errors.js'

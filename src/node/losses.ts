@@ -1,5 +1,4 @@
 /** Counts and reports the loss of work that no caller waits for: resolved one-way calls, and handlers of events. */
-
 import type { Clock, Timer } from '../base/clock.js'
 import { addCount } from '../base/counters.js'
 import { RpcError, type ShoalError } from '../base/errors.js'

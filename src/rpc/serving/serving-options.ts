@@ -1,5 +1,4 @@
 /** The options that all stages of an incoming call share. */
-
 import type { Clock } from '../../base/clock.js'
 import type { Deadlines } from '../../base/deadlines.js'
 import type { UnexpectedError } from '../../base/error-places.js'

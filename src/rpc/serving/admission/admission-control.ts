@@ -2,7 +2,6 @@
  * Decides whether an incoming call starts, is queued or is refused, and keeps the concurrency slots of the calls that
  * it admits. It checks the memory budget first, then the service and the method, load shedding, and the fixed limits.
  */
-
 import { withoutStack } from '../../../base/error-values.js'
 import { isRpcError, type OverloadLimit, RpcError } from '../../../base/errors.js'
 import { DebugLog } from '../../../base/log.js'

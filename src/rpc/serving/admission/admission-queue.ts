@@ -8,7 +8,6 @@
  *   exceeds its queue budget is shed, and an overloaded queue starts its newest call first (adaptive LIFO). Calls of a cheap
  *   method overtake the others before they would be shed (`cheap-calls.ts`).
  */
-
 import { captureContext } from '../../../base/async-context.js'
 import type { RpcError } from '../../../base/errors.js'
 import { LinkedList } from '../../../base/linked-list.js'

@@ -2,7 +2,6 @@
  * Limits the low-priority calls of one method from the first call on, while normal calls use the service. The limit
  * keeps growing until normal calls are delayed. It then admits only as many calls as can finish within a target latency.
  */
-
 import { type Capacity, Load, slotsFor } from './capacity.js'
 import { LatencyMean } from './latency-mean.js'
 import type { NormalTraffic } from './normal-traffic.js'
