@@ -7,11 +7,11 @@ import { Deadlines } from '../../../../../src/base/deadlines.js'
 import type { CallRequest } from '../../../../../src/rpc/api/call-request.js'
 import { MethodSlotsTable } from '../../../../../src/rpc/serving/admission/capacity.js'
 import { CheapCalls } from '../../../../../src/rpc/serving/admission/cheap-calls.js'
-import type { IncomingCall } from '../../../../../src/rpc/serving/incoming-call.js'
 import type { CallableService } from '../../../../../src/rpc/serving/provided.js'
 import { Services } from '../../../../../src/rpc/serving/services.js'
 import { newBudget } from '../../../../support/budgets.js'
 import { ManualEventLoop } from '../../../../support/rpc/manual-event-loop.js'
+import { servedCall } from '../../../../support/rpc/rpc-fakes.js'
 import { outcomeOf, SessionPair, type StartedCall } from '../../../../support/rpc/session-pair.js'
 import { cases } from '../../../../support/suite-size.js'
 
@@ -346,7 +346,7 @@ it('does not renew an overload because calls reach the time limit that the overl
 it('soon treats a method as cheap that was expensive earlier in the same overload', () => {
   const cheapCalls = new CheapCalls()
   const service = { methodLoads: new MethodSlotsTable() } as CallableService
-  const [earlier, later] = [{ method: 'earlier' }, { method: 'later' }] as [IncomingCall, IncomingCall]
+  const [earlier, later] = [servedCall({ method: 'earlier' }), servedCall({ method: 'later' })]
   for (const call of [earlier, later]) cheapCalls.add(call, service)
   for (let now = 0; now < 15_000; now += 100) {
     cheapCalls.next(now, () => true)
