@@ -1,6 +1,7 @@
 /** Parses and validates the command line of `npm run bench`. */
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { keyOf } from '../../src/cli/arguments.js'
 import { withEnvFiles } from '../../src/cli/env-file.js'
 import { resolveSettings, type Settings } from '../../src/cli/settings.js'
 import { type OverloadOptions, parseOverloadOptions } from '../overload/grid.js'
@@ -221,15 +222,10 @@ export function parseCommandLine(
     const given = tokens
       .filter((token) => token.kind === 'option')
       .filter(({ name }) => name === 'cluster' || name in CONNECTION_OPTIONS)
-    const argv = [`--seed=${values.seeds}`, ...given.map(({ name, value }) => `--${name}=${value}`)]
-    const parsed = {
-      ...values,
-      seed: values.seeds,
-      certKey: values['cert-key'],
-      timeout: values.timeout && Number(values.timeout),
-    }
+    const parsed: Record<string, string[]> = { seed: [values.seeds] }
+    for (const { name, value = '' } of given) parsed[keyOf(name)] = [...(parsed[keyOf(name)] ?? []), value]
     const env = withEnvFiles(process.env, values.env ?? [], (message) => process.stderr.write(`Warning: ${message}\n`))
-    return { do: 'probe', settings: resolveSettings(parsed, argv, env), ...measuring }
+    return { do: 'probe', settings: resolveSettings(parsed, env), ...measuring }
   }
   return {
     do: 'run',

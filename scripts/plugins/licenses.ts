@@ -8,7 +8,6 @@ const BUNDLED = [
   '@dagrejs/graphlib',
   '@fastify/busboy',
   '@msgpack/msgpack',
-  'cac',
   'dotenv',
   'is-network-error',
   'p-retry',

@@ -4,7 +4,6 @@
  * of a machine can see command-line arguments.
  */
 import { statSync } from 'node:fs'
-import { parseArgs } from 'node:util'
 import { utf8Encode } from '../base/bytes.js'
 import { overrideHeaders } from '../base/header-collections.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
@@ -13,6 +12,7 @@ import { splitSeeds } from '../membership/seeds/seed-list.js'
 import { type Environment, listFrom, nonEmpty, settingFrom } from '../node/options/environment.js'
 import { keysFrom } from '../node/options/environment-keys.js'
 import { peerChecksFrom } from '../node/options/environment-tls.js'
+import { flagOption, keyOf, numberOption, type ParsedOptions, textOption } from './arguments.js'
 import { CliError } from './cli-error.js'
 import { createSuggest, type Option, type Suggest } from './suggestion.js'
 import { sanitize } from './text.js'
@@ -40,16 +40,13 @@ export interface Settings {
   readonly suggest: Suggest
 }
 
-/** Options as the argument parser returns them. */
-export type ParsedOptions = Readonly<Record<string, unknown>>
-
 export { GOSSIP_PORT }
 
 const TIMEOUT_S_MAX = 600
 
-/** `argv` holds the raw command-line arguments. Throws a CliError for an invalid option. */
-export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], env: Environment): Settings {
-  const text = (option: string): string | undefined => rawOption(option, parsed, argv)
+/** Throws a CliError for an invalid option. */
+export function resolveSettings(parsed: ParsedOptions, env: Environment): Settings {
+  const text = (option: string): string | undefined => textOption(option, parsed)
   const textOr = (option: string, variable: string): string | undefined =>
     text(option) ?? (settingFrom(env, variable) || undefined)
   const cluster = text('cluster') ?? settingFrom(env, 'SHOAL_CLUSTER') ?? ''
@@ -58,33 +55,30 @@ export function resolveSettings(parsed: ParsedOptions, argv: readonly string[], 
       'usage',
       `the cluster name must be at most ${NAME_BYTES_MAX} bytes, got ${utf8Encode(cluster).length}`,
     )
-  const seeds = parsed['seed'] === undefined ? [] : rawValues('seed', argv).flatMap(splitSeeds)
+  const seeds = parsed['seed']?.flatMap(splitSeeds) ?? []
   const tls = parseTls(textOr('cert', 'SHOAL_CERT'), textOr('certKey', 'SHOAL_CERT_KEY'), textOr('ca', 'SHOAL_CA'))
   return {
     cluster,
     keys: nonEmpty(keysFrom(env)),
     seeds: nonEmpty(seeds) ?? nonEmpty(splitSeeds(env['SHOAL_SEEDS'] ?? '')) ?? [`127.0.0.1:${GOSSIP_PORT}`],
-    via: text('via') ?? rawValues('via', argv)[0], // An empty value must not send the call to the seeds instead.
-    timeoutMs: parseTimeout(parsed['timeout']),
+    via: text('via') ?? parsed['via']?.[0], // An empty value must not send the call to the seeds instead.
+    timeoutMs: parseTimeout(parsed) ?? 3_000,
     name: textOr('name', 'SHOAL_CERT_NAME'),
     tls: tls && { ...tls, ...peerChecksFrom(env) },
-    headers: parseHeaders([
-      ...(settingFrom(env, 'SHOAL_HEADERS')?.split(/[\r\n]/) ?? []),
-      ...rawValues('header', argv),
-    ]),
+    headers: parseHeaders([...(settingFrom(env, 'SHOAL_HEADERS')?.split(/[\r\n]/) ?? []), ...(parsed['header'] ?? [])]),
     operatorToken: listFrom(env, 'SHOAL_OPERATOR_TOKENS')?.[0],
     json: flagOption('json', parsed),
-    suggest: suggestFor(argv),
+    suggest: suggestFor(parsed),
   }
 }
 
 /**
- * Suggests commands with the connection options of `argv`. Headers and PEM text may be secrets, and a pipe cannot be read
+ * Suggests commands with the connection options in `parsed`. Headers and PEM text may be secrets, and a pipe cannot be read
  * again, so the user is asked to add those options.
  */
-export function suggestFor(argv: readonly string[]): Suggest {
+export function suggestFor(parsed: ParsedOptions): Suggest {
   const given = (...names: string[]): Option[] =>
-    names.flatMap((name) => rawValues(name, argv).map((value): Option => [name, value]))
+    names.flatMap((name) => parsed[keyOf(name)]?.map((value): Option => [name, value]) ?? [])
   const files = given('env', 'cert', 'cert-key', 'ca')
   const withheld = [...files.filter(([, path]) => !isRegularFile(path)), ...given('header')]
   const repeated = [...given('cluster', 'seed', 'name'), ...files.filter((option) => !withheld.includes(option))]
@@ -106,33 +100,14 @@ function isRegularFile(path: string): boolean {
   }
 }
 
-/** Returns an option as it was typed. The parser converts numeric strings, so a node named 007 would become 7. */
-export function rawOption(option: string, parsed: ParsedOptions, argv: readonly string[]): string | undefined {
-  const value = parsed[option]
-  if (value === undefined || typeof value === 'string') return value
-  if (typeof value !== 'number') throw new CliError('usage', `--${option} takes one value`)
-  return rawValues(option, argv).find((text) => text.trim() !== '')
-}
-
-/** Whether a flag without a value is set. For a name with a hyphen, such as `--keep-old`, the parser returns a string. */
-export function flagOption(option: string, parsed: ParsedOptions): boolean {
-  return String(parsed[option]) === 'true'
-}
-
-/** Returns every value of a repeatable option, as it was typed. */
-export function rawValues(option: string, argv: readonly string[]): string[] {
-  const name = option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
-  const options = { [name]: { type: 'string', multiple: true } } as const
-  const texts = parseArgs({ args: [...argv], options, strict: false }).values[name]
-  return [texts ?? []].flat().map(String)
-}
-
 /** Converts `--timeout` to whole milliseconds. */
-export function parseTimeout(value: unknown = 3): number {
+export function parseTimeout(parsed: ParsedOptions): number | undefined {
+  const value = numberOption('timeout', parsed)
+  if (value === undefined) return undefined
   if (typeof value === 'number' && value > 0 && value <= TIMEOUT_S_MAX) return Math.max(1, Math.round(1_000 * value))
   throw new CliError(
     'usage',
-    `--timeout must be a number of seconds above 0 and at most ${TIMEOUT_S_MAX}, got '${String(value)}'`,
+    `--timeout must be a number of seconds above 0 and at most ${TIMEOUT_S_MAX}, got '${value}'`,
   )
 }
 

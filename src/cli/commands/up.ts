@@ -58,11 +58,11 @@ export async function up(settings: UpSettings, screen: Screen): Promise<void> {
   try {
     const environments = await environmentsOf(entries, settings, ports, screen)
     if (screen.signal.aborted) return
-    const suggest = suggestFor([
-      `--cluster=${environments[0]?.['SHOAL_CLUSTER']}`,
-      `--seed=${seedRangeOf(environments)}`,
-      ...settings.envFiles.map((file) => `--env=${file}`),
-    ])
+    const suggest = suggestFor({
+      cluster: [`${environments[0]?.['SHOAL_CLUSTER']}`],
+      seed: [seedRangeOf(environments)],
+      env: settings.envFiles,
+    })
     screen.note(`To list the nodes, ${suggest('members')}`)
     const width = Math.max(...entries.map(({ label }) => label.length))
     const lines = entries.map(({ label, name, command }, at) => {

@@ -1,7 +1,7 @@
 /** Parses the options of a load test. */
+import { flagOption, numberOption, type ParsedOptions, textOption } from '../arguments.js'
 import { CliError } from '../cli-error.js'
 import { parseCall } from '../commands/call.js'
-import { flagOption, type ParsedOptions } from '../settings.js'
 import { type ArgumentSource, readArguments } from './load-arguments.js'
 
 export interface LoadOptions {
@@ -38,12 +38,8 @@ export function rejectLoadOptions(parsed: ParsedOptions): void {
 }
 
 /** Throws a CliError for an invalid option, argument or line of the file. */
-export function parseLoadOptions(
-  target: string,
-  values: readonly string[],
-  parsed: ParsedOptions,
-  file: string | undefined,
-): LoadOptions {
+export function parseLoadOptions(target: string, values: readonly string[], parsed: ParsedOptions): LoadOptions {
+  const file = textOption('file', parsed)
   const { service, method, args } = parseCall(target, values)
   const [rates, concurrency] = [parseRates(parsed), parseNumber('concurrency', parsed)]
   if (parsed['join'] !== undefined || parsed['calls'] !== undefined)
@@ -70,22 +66,20 @@ export function parseLoadOptions(
 }
 
 function parseNumber(option: keyof typeof NUMBERS, parsed: ParsedOptions): number | undefined {
-  if (parsed[option] === undefined) return undefined
+  const given = numberOption(option, parsed)
+  if (given === undefined) return undefined
   const { flag, what, min, max, units } = NUMBERS[option]
-  const [, digits, unit = ''] = /^([\d.]+) ?(.*)$/.exec(String(parsed[option])) ?? []
+  const [, digits, unit = ''] = /^([\d.]+) ?(.*)$/.exec(String(given)) ?? []
   const value = Number(digits) * (new Map([['', 1], ...Object.entries(units)]).get(unit) ?? Number.NaN)
   if (value >= min && value <= max && (option !== 'concurrency' || Number.isInteger(value))) return value
-  throw new CliError(
-    'usage',
-    `--${flag} must be a number from ${min} to ${max} ${what}, got '${String(parsed[option])}'`,
-  )
+  throw new CliError('usage', `--${flag} must be a number from ${min} to ${max} ${what}, got '${given}'`)
 }
 
 function parseRates(parsed: ParsedOptions): number[] {
   const range = String(parsed['rate'])
   if (!range.includes('..')) return [parseNumber('rate', parsed) ?? DEFAULTS.rate]
   const ends = /^([\d.]*\d(?:\/s)?) ?\.\. ?(\d.*)$/.exec(range)?.slice(1) ?? []
-  const [from = 0, to = 0] = ends.map((rate) => parseNumber('rate', { rate }))
+  const [from = 0, to = 0] = ends.map((rate) => parseNumber('rate', { rate: [rate] }))
   if (from >= to)
     throw new CliError('usage', `--rate must go from a lower to a higher rate, as in 100..1000, got '${range}'`)
   const increase = (to - from) / (SEARCH_STEPS - 1)

@@ -127,7 +127,7 @@ describe('the shoal executable', () => {
       return text + others.join('')
     }
     const loaded = (file: string) => textOf(join(shoal.home, 'dist', file), new Set())
-    const has = async (file: string) => (await loaded(file)).includes('CACError')
+    const has = async (file: string) => (await loaded(file)).includes('no command was given')
     expect([await has('cli.js'), await has('index.js'), await has('index.cjs')]).toEqual([true, false, false])
     // Loading dominates the run time of a command, so the RPC code (over 100 kB) must be imported lazily.
     expect((await loaded('cli.js')).length).toBeLessThan(250_000)

@@ -1,20 +1,12 @@
 /** Reads the commands and options of the CLI from its help. */
-import { vi } from 'vitest'
 import { runCommand } from '../../../src/cli/command-line.js'
 import { recordingScreen } from './recording-screen.js'
 
-/** The output of `shoal [command] --help`. The parser prints it to the console. */
+/** The output of `shoal [command] --help`. */
 export async function helpOf(...command: string[]): Promise<string> {
-  const printed: string[] = []
-  const spies = (['log', 'info'] as const).map((level) =>
-    vi.spyOn(console, level).mockImplementation((text) => void printed.push(text)),
-  )
-  try {
-    await runCommand([...command, '--help'], {}, recordingScreen())
-  } finally {
-    for (const spy of spies) spy.mockRestore()
-  }
-  return printed.join('\n')
+  const screen = recordingScreen()
+  await runCommand([...command, '--help'], {}, screen)
+  return screen.printed.join('\n')
 }
 
 /** The first column of a section of the help. */

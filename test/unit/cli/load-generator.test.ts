@@ -18,7 +18,12 @@ afterEach(() => void vi.useRealTimers())
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const near = (ms: number): unknown => expect.toSatisfy((value) => Math.abs(value / ms - 1) < 0.06, `about ${ms}`)
-const optionsOf = (parsed: Record<string, unknown>): LoadOptions => parseLoadOptions('users.get', [], parsed, undefined)
+const optionsOf = (values: Record<string, unknown>): LoadOptions =>
+  parseLoadOptions(
+    'users.get',
+    [],
+    Object.fromEntries(Object.entries(values).map(([key, value]) => [key, [`${value}`]])),
+  )
 
 /** `call` can block the process by calling `block`, which moves the clock without running timers. */
 async function run(

@@ -1,7 +1,9 @@
 /** Tests terminal formatting and the resolution of CLI settings. */
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { rawOption, resolveSettings } from '../../../src/cli/settings.js'
+import { parseCommandLine, textOption } from '../../../src/cli/arguments.js'
+import { ALL_OPTIONS } from '../../../src/cli/command-table.js'
+import { resolveSettings } from '../../../src/cli/settings.js'
 import { formatDuration, formatTable, jsonLine, sanitize, truncate } from '../../../src/cli/text.js'
 import { resolveOptions } from '../../../src/node/options/resolve-options.js'
 import { VERSION } from '../../../src/node/version.js'
@@ -29,14 +31,16 @@ describe('terminal formatting', () => {
 })
 
 describe('CLI settings', () => {
+  const parse = (...words: string[]) => parseCommandLine(words, ALL_OPTIONS).parsed
+
   it('keep names that look like numbers', () => {
-    expect(resolveSettings({ cluster: 7 }, ['members', '--cluster', '007'], {}).cluster).toBe('007')
-    expect(resolveSettings({ cluster: 1000 }, ['--cluster=1e3'], {}).cluster).toBe('1e3')
+    expect(resolveSettings(parse('members', '--cluster', '007'), {}).cluster).toBe('007')
+    expect(resolveSettings(parse('--cluster=1e3'), {}).cluster).toBe('1e3')
     const words = ['call', 'users.get', '7', '--timeout', '7', '--cluster', '007', '--name=7.0', '--node', '0x7']
-    const given = { cluster: 7, name: 7, node: 7, timeout: 7 }
-    expect(resolveSettings(given, words, {})).toMatchObject({ cluster: '007', name: '7.0', timeoutMs: 7_000 })
-    expect(rawOption('node', given, words)).toBe('0x7')
-    expect(resolveSettings({ seed: [1e3, 'b'] }, ['--seed', '1e3', '--seed=b'], {}).seeds).toEqual(['1e3', 'b'])
+    const given = parse(...words)
+    expect(resolveSettings(given, {})).toMatchObject({ cluster: '007', name: '7.0', timeoutMs: 7_000 })
+    expect(textOption('node', given)).toBe('0x7')
+    expect(resolveSettings(parse('--seed', '1e3', '--seed=b'), {}).seeds).toEqual(['1e3', 'b'])
   })
 
   it.each([
@@ -45,17 +49,14 @@ describe('CLI settings', () => {
   ])('are parsed from the environment in the same way as by nodes: %j', (env) => {
     const { cluster, seeds, keys } = resolveOptions({}, { env, hostname: 'host', random: () => 0 })
     expect({ cluster, seeds, keys }).toEqual({ cluster: 'shop', seeds: ['a:1', 'b:2'], keys: ['x', 'y'] })
-    expect(resolveSettings({}, [], env)).toMatchObject({ cluster, seeds, keys })
-    expect(resolveSettings({ seed: 'a:1 b:2' }, ['--seed', 'a:1 b:2'], {}).seeds).toEqual(seeds)
+    expect(resolveSettings({}, env)).toMatchObject({ cluster, seeds, keys })
+    expect(resolveSettings(parse('--seed', 'a:1 b:2'), {}).seeds).toEqual(seeds)
   })
 
   it('prefer options to environment variables', () => {
     const env = { SHOAL_SEEDS: 'a:1, b:2', SHOAL_CLUSTER: 'shop', SHOAL_KEYS: 'x,y' }
-    expect(resolveSettings({}, [], env)).toMatchObject({ seeds: ['a:1', 'b:2'], cluster: 'shop', keys: ['x', 'y'] })
-    expect(resolveSettings({ seed: ['c:3', 'd:4'] }, ['--seed', 'c:3', '--seed=d:4'], env).seeds).toEqual([
-      'c:3',
-      'd:4',
-    ])
+    expect(resolveSettings({}, env)).toMatchObject({ seeds: ['a:1', 'b:2'], cluster: 'shop', keys: ['x', 'y'] })
+    expect(resolveSettings(parse('--seed', 'c:3', '--seed=d:4'), env).seeds).toEqual(['c:3', 'd:4'])
   })
 })
 
@@ -64,6 +65,6 @@ it('VERSION matches the version in package.json', () => {
 })
 
 it.each(['\n', '\r\n', '\r'])('SHOAL_HEADERS accepts the line ending %j', (end) => {
-  const { headers } = resolveSettings({}, ['members'], { SHOAL_HEADERS: `user=ada${end}token: abc${end}` })
+  const { headers } = resolveSettings({}, { SHOAL_HEADERS: `user=ada${end}token: abc${end}` })
   expect(headers).toEqual({ user: 'ada', token: 'abc' })
 })

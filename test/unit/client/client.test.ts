@@ -10,8 +10,7 @@ import { encodeWelcome, PROTOCOL_MAX } from '../../../src/rpc/wire/hello.js'
 import { bodyOf } from '../../support/rpc/scripted-callee.js'
 
 it('rejects an empty --via instead of using the seeds', async () => {
-  // The argument parser converts an empty value to 0.
-  const settings = resolveSettings({ via: 0 }, ['call', 'bank.pay', '--via', ''], {})
+  const settings = resolveSettings({ via: [''] }, {})
   await expect(connectClient({ ...settings, seeds: [] })).rejects.toThrow('via must be a host and a port')
 })
 

@@ -124,8 +124,8 @@ describe('a seed list', () => {
   /** Returns the list as a node reads it, after checking that the CLI reads it in the same way. */
   function read(text: string): readonly unknown[] {
     const { seeds } = resolved({ SHOAL_SEEDS: text })
-    expect(resolveSettings({ timeout: 1 }, [], { SHOAL_SEEDS: text }).seeds).toEqual(seeds)
-    expect(resolveSettings({ timeout: 1, seed: text }, ['--seed', text], {}).seeds).toEqual(seeds)
+    expect(resolveSettings({}, { SHOAL_SEEDS: text }).seeds).toEqual(seeds)
+    expect(resolveSettings({ seed: [text] }, {}).seeds).toEqual(seeds)
     return seeds as string[]
   }
 
