@@ -14,6 +14,8 @@ interface ScanResult {
   readonly hasBinary: boolean
   /** The highest extension type in the input, or 0 if there is no extension. */
   readonly highestType: number
+  /** The offset after the value, or for truncated input the least offset at which the value can end. */
+  readonly end: number
 }
 
 // The measured memory cost of decoded values.
@@ -77,11 +79,13 @@ export class MsgpackScan {
     fault: undefined,
     hasBinary: false,
     highestType: 0,
+    end: 0,
   }
   #bytes: Uint8Array = EMPTY_BYTES
   #end = 0
   #memoryMax = 0
   #memoryLeft = 0
+  #valuesLeft = 0
 
   constructor({ depthMax, decodedBytesMax, extensions }: ScanOptions) {
     this.#depthMax = depthMax
@@ -90,6 +94,14 @@ export class MsgpackScan {
   }
 
   scan(payload: Uint8Array): ScanResult {
+    if (this.scanPrefix(payload, 0, Number.POSITIVE_INFINITY).end !== payload.length) this.#result.fault ??= 'malformed'
+    return this.#result
+  }
+
+  /** Scans the value at `start`, which other bytes may follow. */
+  scanPrefix(payload: Uint8Array, start: number, valuesMax: number): ScanResult {
+    this.#valuesLeft = valuesMax
+    this.#result.end = 0
     this.#bytes = payload
     this.#end = payload.length
     this.#memoryMax = decodedBytesMaxOf(payload.length, this.#decodedBytesMax)
@@ -97,8 +109,8 @@ export class MsgpackScan {
     this.#result.fault = undefined
     this.#result.hasBinary = false
     this.#result.highestType = 0
-    const at = this.#value(0, 0)
-    if (at !== this.#end) this.#result.fault ??= 'malformed'
+    const at = this.#value(start, 0)
+    if (at !== STOP) this.#result.end = at
     this.#bytes = EMPTY_BYTES
     return this.#result
   }
@@ -110,7 +122,7 @@ export class MsgpackScan {
 
   /** Scans one value and returns the offset after it, or STOP if the input is rejected. */
   #value(at: number, depth: number): number {
-    if (at >= this.#end) return this.#stop('malformed')
+    if (at >= this.#end) return this.#truncated(at + 1)
     const type = this.#bytes[at] ?? 0
     if (type < 0x80 || type >= 0xe0) return at + 1
     if (type >= 0xc0) return this.#longForm(type, at + 1, depth)
@@ -148,7 +160,7 @@ export class MsgpackScan {
     if (type === 0xc1) return this.#stop('malformed')
     if (type >= 0xd4 && type <= 0xd8) return this.#extension(at, 1 << (type - 0xd4), depth)
     const width = sizeWidth(type)
-    if (this.#end - at < width) return this.#stop('malformed')
+    if (this.#end - at < width) return this.#truncated(at + width)
     const size = this.#size(at, width)
     const bodyAt = at + width
     if (type <= 0xc6) {
@@ -191,8 +203,10 @@ export class MsgpackScan {
    * remaining input is malformed.
    */
   #checkContainer(at: number, values: number, depth: number): boolean {
+    this.#valuesLeft -= values
     if (depth >= this.#depthMax) this.#stop('too-deep')
-    else if (values > this.#end - at) this.#stop('malformed')
+    else if (this.#valuesLeft < 0) this.#stop('too-many-values')
+    else if (values > this.#end - at) this.#truncated(at + values)
     else return this.#charge(OBJECT_BYTES + values * SLOT_BYTES)
     return false
   }
@@ -232,7 +246,7 @@ export class MsgpackScan {
   }
 
   #skip(at: number, count: number): number {
-    return count > this.#end - at ? this.#stop('malformed') : at + count
+    return count > this.#end - at ? this.#truncated(at + count) : at + count
   }
 
   #size(at: number, width: number): number {
@@ -246,6 +260,11 @@ export class MsgpackScan {
     if (this.#memoryLeft >= 0) return true
     this.#stop('too-many-values')
     return false
+  }
+
+  #truncated(wantedEnd: number): number {
+    this.#result.end = wantedEnd
+    return this.#stop('malformed')
   }
 
   #stop(fault: ScanFault): number {

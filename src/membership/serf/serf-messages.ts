@@ -13,10 +13,8 @@ import { MsgpackWriter } from '../wire/msgpack-writer.js'
 const SERF_TYPE = { leave: 0, join: 1, pushPull: 2, queryResponse: 5, relay: 9 } as const
 /** Serf uses 64 bits. No cluster reaches this time, and a JavaScript number would lose digits above it. */
 export const LAMPORT_TIME_MAX: number = 2 ** 53 - 2
-/** A state with more names than this is rejected. */
-const STATE_NAMES_MAX = 65_536
-/** Limit on the values skipped in the recent user events: 512 slots of several events each. */
-const STATE_SKIPPED_MAX = 65_536
+/** Limit on the values in a state: its names, and 512 slots of several recent user events each. */
+const STATE_VALUES_MAX = 65_536
 
 const INTENT = structSchema('LTime', 'Node', 'Prune')
 const RELAY = structSchema('DestAddr', 'DestName')
@@ -71,15 +69,11 @@ export function encodeSerfIntent({ kind, time, node }: SerfIntent): Uint8Array {
 export function tryDecodeSerfIntent(bytes: Uint8Array): SerfIntent | { readonly drop: WireDrop } | undefined {
   const kind = bytes[0] === SERF_TYPE.leave ? 'leave' : bytes[0] === SERF_TYPE.join ? 'join' : undefined
   if (kind === undefined) return undefined
-  let time = 0
-  let node = ''
   reader.open(bytes, 1)
-  reader.openStruct()
-  for (let key = reader.nextField(INTENT); key !== undefined; key = reader.nextField(INTENT)) {
-    if (key === 'LTime') time = reader.readUint(LAMPORT_TIME_MAX)
-    else if (key === 'Node') node = reader.readText(NAME_BYTES_MAX)
-    else reader.readBool()
-  }
+  const fields = reader.openStruct(INTENT)
+  const time = reader.uint(fields.LTime, LAMPORT_TIME_MAX)
+  const node = reader.text(fields.Node, NAME_BYTES_MAX)
+  reader.bool(fields.Prune)
   const drop = reader.error()
   return drop === undefined ? { kind, time, node } : { drop }
 }
@@ -87,31 +81,21 @@ export function tryDecodeSerfIntent(bytes: Uint8Array): SerfIntent | { readonly 
 /** Returns the response to forward, a drop reason if it is invalid, or undefined if the message is of another type. */
 export function tryDecodeRelayedAnswer(bytes: Uint8Array): RelayedAnswer | { readonly drop: WireDrop } | undefined {
   if (bytes[0] !== SERF_TYPE.relay) return undefined
-  let addressAt = bytes.length
   reader.open(bytes, 1)
-  reader.openStruct()
-  for (let key = reader.nextField(RELAY); key !== undefined; key = reader.nextField(RELAY)) {
-    if (key === 'DestAddr') addressAt = reader.position()
-    reader.skip()
-  }
+  const { DestAddr } = reader.openStruct(RELAY)
   const drop = reader.error()
   if (drop !== undefined) return { drop }
   const answer = bytes.subarray(reader.position())
-  const to = tryReadAddress(bytes, addressAt)
+  const to = tryReadAddress(DestAddr)
   return to === undefined || answer[0] !== SERF_TYPE.queryResponse ? { drop: 'bad-record' } : { to, answer }
 }
 
 /** Reads Go's `net.UDPAddr`. */
-function tryReadAddress(bytes: Uint8Array, start: number): HostPort | undefined {
-  let host: string | undefined
-  let port = 0
-  reader.open(bytes, start)
-  reader.openStruct()
-  for (let key = reader.nextField(UDP_ADDRESS); key !== undefined; key = reader.nextField(UDP_ADDRESS)) {
-    if (key === 'IP') host = ipFromBytes(reader.readView(16))
-    else if (key === 'Port') port = reader.readUint(0xffff)
-    else reader.skip()
-  }
+function tryReadAddress(value: unknown): HostPort | undefined {
+  reader.openField(value)
+  const fields = reader.openStruct(UDP_ADDRESS)
+  const host = ipFromBytes(reader.view(fields.IP, 16))
+  const port = reader.uint(fields.Port, 0xffff)
   return host === undefined || reader.error() !== undefined ? undefined : { host, port }
 }
 
@@ -124,41 +108,29 @@ export function tryDecodeSerfState(
   name: string,
 ): SerfState | { readonly drop: WireDrop } | undefined {
   if (bytes[0] !== SERF_TYPE.pushPull) return undefined
-  let time = 0
-  let statusTimesAt: number | undefined
-  let leftAt: number | undefined
-  reader.open(bytes, 1, STATE_SKIPPED_MAX)
-  reader.openStruct()
-  for (let key = reader.nextField(STATE); key !== undefined; key = reader.nextField(STATE)) {
-    if (key === 'StatusLTimes') statusTimesAt = reader.position()
-    else if (key === 'LeftMembers') leftAt = reader.position()
-    if (key === 'LTime') time = reader.readUint(LAMPORT_TIME_MAX)
-    else reader.skip()
-  }
+  reader.open(bytes, 1, STATE_VALUES_MAX)
+  const fields = reader.openStruct(STATE)
+  const time = reader.uint(fields.LTime, LAMPORT_TIME_MAX)
   const drop = reader.error()
   if (drop !== undefined) return { drop }
-  const statusTime = statusTimesAt === undefined ? 0 : readTimeOf(name, bytes, statusTimesAt)
-  const hasLeft = leftAt !== undefined && isListed(name, bytes, leftAt)
+  const statusTime = readTimeOf(name, fields.StatusLTimes)
+  const hasLeft = fields.LeftMembers !== undefined && isListed(name, fields.LeftMembers)
   const error = reader.error()
   return error === undefined ? { time, statusTime, hasLeft } : { drop: error }
 }
 
-function readTimeOf(name: string, bytes: Uint8Array, start: number): number {
+function readTimeOf(name: string, times: unknown): number {
   let found = 0
-  reader.open(bytes, start)
-  reader.openStruct(STATE_NAMES_MAX)
-  while (reader.nextEntry()) {
-    const key = reader.readText(NAME_BYTES_MAX)
-    const time = reader.readUint(LAMPORT_TIME_MAX)
+  reader.openField(times)
+  for (const [key, value] of reader.openEntries()) {
+    const time = reader.uint(value, LAMPORT_TIME_MAX)
     if (key === name) found = time
   }
   return reader.error() === undefined ? found : 0
 }
 
-function isListed(name: string, bytes: Uint8Array, start: number): boolean {
-  let found = false
-  reader.open(bytes, start)
-  reader.openStruct(STATE_NAMES_MAX)
-  while (reader.nextItem()) if (reader.readText(NAME_BYTES_MAX) === name) found = true
-  return found && reader.error() === undefined
+function isListed(name: string, list: unknown): boolean {
+  reader.openField(list)
+  const names = reader.openItems().map((item) => reader.text(item, NAME_BYTES_MAX))
+  return names.includes(name) && reader.error() === undefined
 }

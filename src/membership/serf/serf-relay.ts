@@ -42,10 +42,8 @@ export class SerfRelay {
 function isBroadcast(bytes: Uint8Array): boolean {
   const [type] = bytes
   if (type === undefined || !BROADCAST_TYPES.has(type)) return false
-  let flags = 0
   reader.open(bytes, 1)
-  reader.openStruct()
-  while (reader.nextField(FLAGS) !== undefined) flags = reader.readUint(U32_MAX)
+  const flags = reader.uint(reader.openStruct(FLAGS).Flags, U32_MAX)
   if (reader.error() !== undefined || reader.position() !== bytes.length) return false
   return type !== QUERY_TYPE || (flags & FLAG_NO_BROADCAST) === 0
 }

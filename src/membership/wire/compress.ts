@@ -1,5 +1,4 @@
 /** Encodes and decodes memberlist's wrapper for compressed messages. LZW is its only algorithm. */
-import { EMPTY_BYTES } from '../../base/bytes.js'
 import { lzwDecode, lzwEncode } from './lzw.js'
 import { MESSAGE_TYPE, type WireDrop } from './messages.js'
 import { type MsgpackReader, structSchema } from './msgpack-reader.js'
@@ -16,14 +15,8 @@ interface Compressed {
 }
 
 export function readCompressed(reader: MsgpackReader): Compressed {
-  let algorithm = LZW
-  let bytes = EMPTY_BYTES
-  reader.openStruct()
-  for (let key = reader.nextField(COMPRESS); key !== undefined; key = reader.nextField(COMPRESS)) {
-    if (key === 'Algo') algorithm = reader.readUint(255)
-    else bytes = reader.readView(U32_MAX)
-  }
-  return { algorithm, bytes }
+  const fields = reader.openStruct(COMPRESS)
+  return { algorithm: reader.uint(fields.Algo, 255), bytes: reader.view(fields.Buf, U32_MAX) }
 }
 
 const writer = new MsgpackWriter()

@@ -89,7 +89,7 @@ class PacketDecoder {
   }
 
   #inflate({ bytes, start, end }: Part): Uint8Array | WireDrop {
-    reader.openPart(bytes, start + 1, end)
+    reader.open(bytes.subarray(0, end), start + 1)
     const compressed = readCompressed(reader)
     const error = reader.error()
     if (error !== undefined) return error
@@ -97,7 +97,7 @@ class PacketDecoder {
   }
 
   #record({ bytes, start, end }: Part, type: number): void {
-    reader.openPart(bytes, start + 1, end)
+    reader.open(bytes.subarray(0, end), start + 1)
     const message = readRecord(type)
     const error = message === undefined ? 'unknown-type' : reader.error()
     if (error !== undefined) this.drops.push(error)

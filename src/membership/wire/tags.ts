@@ -60,12 +60,8 @@ function tagsOf(meta: Uint8Array): Record<string, string> {
   if (meta.length === 0) return noTags()
   const tags = noTags()
   const reader = new MsgpackReader()
-  reader.open(meta, 1)
-  reader.openStruct(TAGS_MAX)
-  while (reader.nextEntry()) {
-    const key = reader.readText(TEXT_BYTES_MAX)
-    tags[key] = reader.readText(TEXT_BYTES_MAX)
-  }
+  reader.open(meta, 1, 2 * TAGS_MAX)
+  for (const [key, value] of reader.openEntries()) tags[key] = reader.text(value, TEXT_BYTES_MAX)
   return reader.error() === undefined ? tags : noTags()
 }
 

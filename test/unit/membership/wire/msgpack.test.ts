@@ -35,7 +35,7 @@ describe('integers may be signed or unsigned', () => {
     },
   )
 
-  test.each(['ca 40000000', 'cb 4000000000000000', 'c3', 'a131', '9101', '8101a161', 'd40102', 'c7 02 01 0000'])(
+  test.each(['ca 40200000', 'cb 4004000000000000', 'c3', 'a131', '9101', '8101a161', 'd40102', 'c7 02 01 0000'])(
     '%s is not an integer',
     (value) => {
       expect(decode('0b 81', SEQ, value)).toEqual({ messages: [], drops: ['malformed'] })
@@ -135,19 +135,14 @@ test('the reader reports its position, and for truncated input how many bytes it
   const reader = new MsgpackReader()
   const bytes = hex('c1', '82 a141 07 a142 a3616263', 'c1')
   reader.open(bytes, 1)
-  reader.openStruct()
-  expect(reader.nextField(schema)).toBe('A')
-  expect(reader.readUint(255)).toBe(7)
-  expect(reader.nextField(schema)).toBe('B')
-  expect(reader.readText(255)).toBe('abc')
-  expect(reader.nextField(schema)).toBeUndefined()
+  const fields = reader.openStruct(schema)
+  expect(reader.uint(fields.A, 255)).toBe(7)
+  expect(reader.text(fields.B, 255)).toBe('abc')
   expect(reader.error()).toBeUndefined()
   expect(reader.position()).toBe(bytes.length - 1)
 
   reader.open(hex('81 a142 da0100 61'), 0)
-  reader.openStruct()
-  reader.nextField(schema)
-  expect(reader.readText(255)).toBe('')
+  expect(reader.text(reader.openStruct(schema).B, 255)).toBe('')
   expect(reader.failure()).toBe('truncated')
-  expect(reader.wantedEnd()).toBe(6 + 256)
+  expect(reader.position()).toBe(6 + 256)
 })
