@@ -226,7 +226,8 @@ export function readArguments(
   { codec, memory, identity }: Pick<Transport, 'codec' | 'memory' | 'identity'>,
 ): unknown[] | RequestRefusal {
   // Decoding only to refuse would make a nearly full heap spend its time in garbage collection.
-  if (end - start > CHARGED_ABOVE_BYTES && !memory.budget.admits(handlersAccount(identity.node, nameOf(call)))) {
+  const isTight = end - start > CHARGED_ABOVE_BYTES && memory.budget.used >= 1
+  if (isTight && !memory.budget.admits(handlersAccount(identity.node, nameOf(call)))) {
     call.argumentBytes = Number.POSITIVE_INFINITY
     return []
   }

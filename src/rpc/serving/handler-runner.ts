@@ -245,7 +245,7 @@ export class HandlerRunner {
   #runChecked(schemas: MethodSchemas, call: IncomingCall, run: (args: readonly unknown[]) => unknown): unknown {
     const { output } = schemas
     const refuse = (problem: Problem): Error => this.#invalidArguments(call, problem)
-    return whenSettled(checkArguments(schemas, call.args, refuse), (args) => {
+    return whenSettled(checkArguments(schemas, call.args, refuse, call.argumentBytes), (args) => {
       const result = run(args as readonly unknown[])
       // The items of a stream are checked one by one.
       if (output === undefined || call.output !== undefined) return result

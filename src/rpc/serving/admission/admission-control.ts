@@ -50,7 +50,7 @@ export class AdmissionControl {
 
   /** Takes a slot for the call and returns its handler. Returns `undefined` if the call has been queued or refused. */
   admit(call: IncomingCall, service: CallableService | undefined, at?: number): AnyFunction | undefined {
-    if (call.argumentBytes > 0 && !this.#holdArguments(call, service)) return undefined
+    if (call.argumentBytes && !this.#holdArguments(call, service)) return undefined
     const { ticket } = call
     const now = at ?? this.#options.now()
     ticket.checkedAt = now
@@ -128,7 +128,9 @@ export class AdmissionControl {
   #holdArguments(call: IncomingCall, service: CallableService | undefined): boolean {
     if (service === undefined || service.relay !== undefined || call.ticket.releaseMemory !== undefined) return true
     const { budget, node } = this.#options
-    const held = holdArguments(budget, handlersAccount(node, nameOf(call)), call)
+    const method: { account?: string } = service.methodLoads.byName.get(call.method) ?? {}
+    method.account ??= handlersAccount(node, nameOf(call))
+    const held = holdArguments(budget, method.account, call)
     if (typeof held !== 'string') call.ticket.releaseMemory = held
     else this.#reject(call, service, this.refusal('OVERLOADED', `refused the call: ${held}`, 'method'))
     return typeof held !== 'string'

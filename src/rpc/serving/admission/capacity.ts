@@ -19,6 +19,8 @@ export class MethodSlots {
   count = 0
   /** Calls that are queued for the event loop. */
   deferred = 0
+  /** The method's account in the memory budget. Building and hashing its name for each call would cost 1% of the call. */
+  account?: string
   readonly capacity: Capacity | undefined
   readonly adaptive: AdaptiveLimit = new AdaptiveLimit()
   readonly keys: BusyKeys = new BusyKeys()
