@@ -38,8 +38,6 @@ export class ReceiptBuilder {
   isAfterClose = false
   /** Whether the event was queued for so long that it is lost even if its subscriber has unsubscribed since. */
   isOverdue = false
-  /** The approximate memory of the event's data, or 0 if the data is passed by reference. */
-  dataBytes = 0
   /** The waits for slow nodes. Each has recorded its outcome when it resolves, and none rejects. */
   readonly waits: Promise<void>[] = []
   /** The time at which those waits end at the latest. */

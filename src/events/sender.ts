@@ -4,11 +4,15 @@
  */
 import type { Clock } from '../base/clock.js'
 import { Deadlines } from '../base/deadlines.js'
+import { CHARGED_ABOVE_BYTES } from '../base/memory-budget.js'
 import { messageOf } from '../base/names.js'
-import type { Rpc } from '../rpc/index.js'
+import { sizeOf } from '../base/value-size.js'
+import type { Rpc, SentArguments } from '../rpc/index.js'
 import { Backlogs, type QueuedEvent } from './backlogs/backlogs.js'
 import { UnresponsiveNodes } from './backlogs/unresponsive-nodes.js'
+import { trySnapshot } from './data-snapshot.js'
 import {
+  argumentsOf,
   type DeliveryOutcome,
   deliver,
   type PublishedEvent,
@@ -32,6 +36,7 @@ interface SenderParts extends MemberChoiceParts {
   readonly memory: EventMemory
   /** Whether local handlers get the published object itself. */
   readonly isByReference: boolean
+  readonly hasOutgoingMiddleware: boolean
   readonly hasLeft: (node: string) => boolean
   readonly isClosed: () => boolean
   /** Returns the encoded copy of the event, and creates it on first use. Throws if the data is not serializable. */
@@ -80,8 +85,10 @@ export class Sender {
         return Promise.all(groups.map((group) => this.send(builder, published, { ...to, groups: [group] })))
       if (expected !== undefined) return this.#settle(builder, published, to, expected)
       if (this.#mustQueue(node)) return this.#enqueue(builder, published, to)
-      const reply = deliver(this.#parts.rpc, published, to)
-      const outcome = await this.#unresponsive.wait(node, reply, builder.dataBytes + DELIVERY_BYTES)
+      const sent = this.#serialize(published, to)
+      const reply = deliver(this.#parts.rpc, published, to, this.#getsOriginal(node) ? undefined : sent)
+      const dataBytes = sent.length > CHARGED_ABOVE_BYTES ? sizeOf(published.data).heap : 0
+      const outcome = await this.#unresponsive.wait(node, reply, Math.max(sent.length, dataBytes) + DELIVERY_BYTES)
       if (outcome !== undefined) return this.#settle(builder, published, to, outcome)
       builder.missed.push(...unanswered(to))
       void reply
@@ -92,6 +99,14 @@ export class Sender {
       builder.unsent.push({ ...to, error })
     }
     return undefined
+  }
+
+  /** The call and the snapshot of the event share one encoded copy. The call reports data that cannot be serialized. */
+  #serialize(published: PublishedEvent, to: Target): SentArguments {
+    const sent = this.#parts.rpc.calls.serialize(argumentsOf(published, to))
+    if (this.#getsOriginal(to.node) && to.groups.every((group) => group === NO_GROUP)) return sent
+    published.snapshot ??= trySnapshot(this.#parts, published.data, sent)
+    return sent
   }
 
   /** Returns the event as it was published, for a further attempt at `node`. */

@@ -19,7 +19,7 @@ import { within } from '../../base/promises.js'
 import { TaskBatcher } from '../../base/task-batcher.js'
 import type { DeliveryOutcome, StoredEvent, Target } from '../delivery.js'
 import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.js'
-import { Backpressure } from './backpressure.js'
+import { Backpressure, STALL_MS } from './backpressure.js'
 
 /** Memory for the events that are queued for one unresponsive node. */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
@@ -167,7 +167,7 @@ export class Backlogs {
    */
   waitFor(event: QueuedEvent, deadlineAt: number): Promise<DeliveryOutcome | undefined> | undefined {
     const backlog = this.#byKey.get(event.key ?? event.to.node)
-    if (backlog === undefined || !isWorthWaiting(backlog, event)) return undefined
+    if (backlog === undefined || !isWorthWaiting(backlog, event)) return this.#waitInBurst(backlog, event, deadlineAt)
     const { backpressure } = backlog
     // A late node may be only slow, so `publish` waits. If the node stops replying, the excess is given up.
     if (this.#exceedsStalledLimit(backlog)) {
@@ -178,7 +178,16 @@ export class Backlogs {
     }
     const usesReserve = this.#totalBytes - queuedSizeOf(event) > this.#memory.budget.ceiling('queuedEvents')
     const mustWait = usesReserve || backpressure.waiting > 0 || this.#isTooLongForMemory(backlog)
-    return mustWait || event.refusal !== undefined ? backpressure.wait(event, deadlineAt) : undefined
+    if (mustWait || event.refusal !== undefined) return backpressure.wait(event, deadlineAt)
+    return this.#waitInBurst(backlog, event, deadlineAt)
+  }
+
+  /** A responsive node will accept the event, so `publish` must not report a miss. These waits have their own limit. */
+  #waitInBurst(backlog: Backlog | undefined, event: QueuedEvent, deadlineAt: number): ReturnType<Backlogs['waitFor']> {
+    if (backlog === undefined || backlog.wasUnresponsive || !backlog.backpressure.isProgressing) return undefined
+    if (this.size * WAIT_BYTES > this.#memory.budget.ceiling('queuedEvents')) return undefined
+    const endsAt = event.canFailOver === true ? Math.min(deadlineAt, event.queuedAt + STALL_MS) : deadlineAt
+    return backlog.backpressure.wait(event, endsAt, true)
   }
 
   /** Resolves when all events have been sent and their calls have ended, or after `ms`. */

@@ -7,13 +7,16 @@ import type { Deadlines, Expiring } from '../../base/deadlines.js'
 import type { DeliveryOutcome } from '../delivery.js'
 
 /** The time without any reply after which a node counts as stalled. */
-const STALL_MS = 1_000
+export const STALL_MS = 1_000
 
 interface Wait extends Expiring {
+  readonly isOptional: boolean
   readonly resolve: (outcome: DeliveryOutcome | undefined) => void
 }
 
 export class Backpressure<Event> {
+  /** The number of events for which `publish` must wait. An optional wait only makes the receipt complete. */
+  waiting = 0
   readonly #now: () => number
   readonly #deadlines: Deadlines
   readonly #waits = new Map<Event, Wait>()
@@ -37,11 +40,6 @@ export class Backpressure<Event> {
     return this.#hasReplied
   }
 
-  /** The number of events for which `publish` waits. */
-  get waiting(): number {
-    return this.#waits.size
-  }
-
   handleReply(): void {
     this.#hasReplied = true
     this.#expectReply()
@@ -55,9 +53,10 @@ export class Backpressure<Event> {
   }
 
   /** Resolves with the outcome of the delivery, or with `undefined` if the node stalls or `deadlineAt` passes first. */
-  wait(event: Event, deadlineAt: number): Promise<DeliveryOutcome | undefined> {
+  wait(event: Event, deadlineAt: number, isOptional = false): Promise<DeliveryOutcome | undefined> {
     return new Promise((resolve) => {
-      const wait: Wait = { deadlineAt, resolve, expire: () => this.endWait(event) }
+      const wait: Wait = { deadlineAt, isOptional, resolve, expire: () => this.endWait(event) }
+      if (!isOptional) this.waiting++
       this.#waits.set(event, wait)
       this.#deadlines.add(wait)
     })
@@ -67,6 +66,7 @@ export class Backpressure<Event> {
   endWait(event: Event, outcome?: DeliveryOutcome): void {
     const wait = this.#waits.get(event)
     if (wait === undefined) return
+    if (!wait.isOptional) this.waiting--
     this.#waits.delete(event)
     this.#deadlines.remove(wait)
     wait.resolve(outcome)

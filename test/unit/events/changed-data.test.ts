@@ -142,3 +142,11 @@ it('an event that waits for a new local subscription arrives as it was published
   await net.run(Promise.all([subscribing, publishing]))
   expect(received).toMatchObject([{ state: 'published' }])
 })
+
+it.each(['remote', 'local'])('serializes an event for one %s subscriber once', async (where) => {
+  await subscribe(where === 'local' ? publisher : await net.node(), {})
+  await net.advance(40_000) // A node that has just started keeps a copy of its events.
+  let count = 0
+  await net.run(publisher.publish('orders.changed', { toJSON: () => ({ state: `serialized ${++count}` }) }))
+  expect([count, received]).toEqual([1, [{ state: 'serialized 1' }]])
+})

@@ -226,3 +226,19 @@ it.each([
   await net.settled()
   expect(await net.run(shop.publish(nameOf(count - 1), 1))).toBe(1)
 })
+
+describe('a burst that exceeds the memory for unanswered events', () => {
+  beforeEach(() => start(16))
+
+  it.each(['a remote subscriber', 'a local subscriber', 'a group'])('counts every event for %s', async (target) => {
+    let handled = 0
+    const nodes = target === 'a group' ? [worker, await net.node()] : [target.includes('local') ? shop : worker]
+    const options = target === 'a group' ? { group: 'audit' } : {}
+    for (const node of nodes) await net.run(node.subscribe('prices', () => void handled++, options))
+    await net.settled()
+    await net.advance(40_000)
+    const rows = range(300).map((id) => ({ id, currency: 'EUR' }))
+    const counts = await net.run(Promise.all(range(300).map(() => shop.publish('prices', rows))))
+    expect([new Set(counts), handled]).toEqual([new Set([1]), 300])
+  })
+})
