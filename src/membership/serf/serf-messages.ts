@@ -111,12 +111,10 @@ export function tryDecodeSerfState(
   reader.open(bytes, 1, STATE_VALUES_MAX)
   const fields = reader.openStruct(STATE)
   const time = reader.uint(fields.LTime, LAMPORT_TIME_MAX)
-  const drop = reader.error()
-  if (drop !== undefined) return { drop }
   const statusTime = readTimeOf(name, fields.StatusLTimes)
-  const hasLeft = fields.LeftMembers !== undefined && isListed(name, fields.LeftMembers)
-  const error = reader.error()
-  return error === undefined ? { time, statusTime, hasLeft } : { drop: error }
+  const hasLeft = isListed(name, fields.LeftMembers)
+  const drop = reader.error()
+  return drop === undefined ? { time, statusTime, hasLeft } : { drop }
 }
 
 function readTimeOf(name: string, times: unknown): number {
@@ -126,11 +124,11 @@ function readTimeOf(name: string, times: unknown): number {
     const time = reader.uint(value, LAMPORT_TIME_MAX)
     if (key === name) found = time
   }
-  return reader.error() === undefined ? found : 0
+  return found
 }
 
 function isListed(name: string, list: unknown): boolean {
   reader.openField(list)
   const names = reader.openItems().map((item) => reader.text(item, NAME_BYTES_MAX))
-  return names.includes(name) && reader.error() === undefined
+  return names.includes(name)
 }

@@ -1,4 +1,5 @@
 /** How a node cooperates with Serf agents. Any member without a boot id tag counts as an agent. */
+import { encode } from '@msgpack/msgpack'
 import { expect, it } from 'vitest'
 import { type HostPort, ipToBytes } from '../../../../src/base/address.js'
 import { utf8Encode } from '../../../../src/base/bytes.js'
@@ -6,6 +7,7 @@ import {
   encodeSerfIntent,
   type SerfIntent,
   tryDecodeSerfIntent,
+  tryDecodeSerfState,
 } from '../../../../src/membership/serf/serf-messages.js'
 import { encodeCompound } from '../../../../src/membership/wire/compound.js'
 import { encodeCompressed } from '../../../../src/membership/wire/compress.js'
@@ -387,4 +389,15 @@ it('a compressed packet full of relay frames is not amplified beyond its own siz
   const bytes = h.packets.reduce((sum, sent) => sum + sent.bytes.length, 0)
   expect(bytes).toBeGreaterThan(0)
   expect(bytes).toBeLessThan(packet.length + large.length + 10)
+})
+
+it.each([
+  ['is not a map', 5, 'malformed'],
+  ['has a time that is not a number', { me: 'soon' }, 'malformed'],
+  ['has a negative time', { me: -1 }, 'bad-record'],
+])('drops the state of an agent whose StatusLTimes %s, with or without LeftMembers', (_, StatusLTimes, drop) => {
+  for (const others of [{}, { LeftMembers: ['me'] }]) {
+    const state = Uint8Array.of(2, ...encode({ LTime: 7, StatusLTimes, ...others }))
+    expect(tryDecodeSerfState(state, 'me')).toEqual({ drop })
+  }
 })
