@@ -51,15 +51,7 @@ const reader = new MsgpackReader()
 export function encodeSerfIntent({ kind, time, node }: SerfIntent): Uint8Array {
   writer.begin()
   writer.byte(SERF_TYPE[kind])
-  writer.mapHead(kind === 'leave' ? 3 : 2)
-  writer.text('LTime')
-  writer.uint(time)
-  writer.text('Node')
-  writer.text(node)
-  if (kind === 'leave') {
-    writer.text('Prune')
-    writer.bool(false)
-  }
+  writer.struct({ LTime: time, Node: node, Prune: kind === 'leave' ? false : undefined })
   return writer.finish()
 }
 

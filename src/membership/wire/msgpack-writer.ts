@@ -9,6 +9,9 @@ const BUFFER_BYTES = 8_192
 /** A larger buffer is released after its message. This size holds a list of ten thousand members. */
 const BUFFER_BYTES_KEPT = 1_048_576
 
+/** The fields of a Go struct: at most 15, in ascending order of their keys. An undefined field is left out. */
+export type StructFields = Readonly<Record<string, boolean | number | string | Uint8Array | undefined>>
+
 export class MsgpackWriter {
   /** Reused for every message. */
   #bytes = new Uint8Array(BUFFER_BYTES)
@@ -47,8 +50,21 @@ export class MsgpackWriter {
     else this.#sized(0xdf, 4, entryCount)
   }
 
-  bool(value: boolean): void {
-    this.byte(value ? 0xc3 : 0xc2)
+  struct(fields: StructFields): void {
+    const headAt = this.#length
+    let count = 0
+    this.mapHead(count)
+    for (const key in fields) {
+      const value = fields[key]
+      if (value === undefined || !Object.hasOwn(fields, key)) continue
+      count++
+      this.text(key)
+      if (typeof value === 'number') this.uint(value)
+      else if (typeof value === 'string') this.text(value)
+      else if (typeof value === 'boolean') this.byte(value ? 0xc3 : 0xc2)
+      else this.bytes(value)
+    }
+    this.#bytes[headAt] = 0x80 | count
   }
 
   /** Writes an integer from 0 to 2^53 - 1. */
