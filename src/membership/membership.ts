@@ -17,13 +17,13 @@ import { type Bound, bindAll, DEFAULT_PORT } from './binding.js'
 import type { NameConflictState } from './conflict/name-conflict.js'
 import type { SwimConfig } from './core/config.js'
 import type { JoinFailure, JoinResult, MemberEvent, Notice, Question, Report } from './core/effects.js'
-import type { Member } from './core/member.js'
+import { isLive, type Member } from './core/member.js'
 import { Driver } from './driver.js'
 import { broadcastBytesMax } from './gossip/gossip.js'
 import type { KeyringControl } from './net/keyring.js'
 import type { StreamTransport } from './net/stream-transport.js'
 import type { UdpTransport } from './net/udp-transport.js'
-import { assertName, type LeaveResult, type MembershipOptions, type MembershipStats } from './options.js'
+import { assertName, type MembershipOptions, type MembershipStats } from './options.js'
 import { PendingJoins } from './pending-joins.js'
 import { closedError, PendingPings, type PingOptions } from './pending-pings.js'
 import { systemResolver } from './seeds/resolver.js'
@@ -55,9 +55,9 @@ export class Membership {
   readonly #snapshot: SnapshotWriter | undefined
   readonly #advertised: AdvertisedAddress
   readonly #joins = new PendingJoins()
-  readonly #leaveWaiters = new Set<(told: boolean) => void>()
+  readonly #leaveWaiters = new Set<(isSent: boolean) => void>()
   /** Set from `leave` until this node rejoins. */
-  #leaving: Promise<LeaveResult> | undefined
+  #leaving: Promise<boolean> | undefined
   readonly #pings = new PendingPings()
   readonly #config: SwimConfig
   readonly #clock: Clock
@@ -74,7 +74,7 @@ export class Membership {
     this.#config = bound.config
     this.#udp = bound.udp
     this.#streams = bound.streams
-    const runtime = runtimeOf(options)
+    const { runtime = systemRuntime } = options
     this.#clock = runtime.clock
     this.#swim = createSwim(options, bound, runtime)
     this.#driver = new Driver({
@@ -116,11 +116,10 @@ export class Membership {
    * the socket's error (such as EADDRINUSE), and leaves nothing open.
    */
   static async start(options: MembershipOptions): Promise<Membership> {
-    const { name, cluster, seeds, snapshot: path } = options
+    const { name, cluster, seeds, snapshot: path, runtime = systemRuntime } = options
     assertName(name)
     for (const problem of seedProblems(checkSeeds(seeds ?? [], DEFAULT_PORT), DEFAULT_PORT))
       process.emitWarning(`${problem}. The node uses only its other seeds`, { code: 'SHOAL_INVALID_SEED' })
-    const runtime = runtimeOf(options)
     const owner = { cluster, name, clock: runtime.clock }
     const snapshot = path === undefined ? undefined : await SnapshotWriter.open(path, owner)
     const bound = await bindAll(options, runtime)
@@ -278,26 +277,27 @@ export class Membership {
 
   /**
    * Announces a graceful leave, and waits at most `timeoutMs` for it to spread. The node still answers until `close`,
-   * and can rejoin with `join` or `joinSeeds`. A second call waits for the same leave.
+   * and can rejoin with `join` or `joinSeeds`. A second call waits for the same leave. Resolves with true if the leave
+   * was sent to enough members, and with false if the time ran out first.
    */
-  leave(timeoutMs: number): Promise<LeaveResult> {
-    if (this.#closed !== undefined) return Promise.resolve({ told: false })
+  leave(timeoutMs: number): Promise<boolean> {
+    if (this.#closed !== undefined) return Promise.resolve(false)
     this.#seeds.close('left')
     this.#leaving = this.#leave(timeoutMs)
     return this.#leaving
   }
 
-  async #leave(timeoutMs: number): Promise<LeaveResult> {
+  async #leave(timeoutMs: number): Promise<boolean> {
     const [, result] = await Promise.all([this.#snapshot?.handleLeave(), this.#announceLeave(timeoutMs)])
     return result
   }
 
-  #announceLeave(timeoutMs: number): Promise<LeaveResult> {
+  #announceLeave(timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
-      const finish = (told: boolean): void => {
+      const finish = (isSent: boolean): void => {
         this.#clock.clearTimer(timer)
         this.#leaveWaiters.delete(finish)
-        resolve({ told })
+        resolve(isSent)
       }
       const timer = this.#clock.setTimeout(() => finish(false), timeoutMs)
       this.#leaveWaiters.add(finish)
@@ -335,7 +335,7 @@ export class Membership {
   }
 
   #createSeedLookup(options: MembershipOptions, { bind, requested, advertised }: Bound): SeedLookup {
-    const { clock, random } = runtimeOf(options)
+    const { clock, random } = options.runtime ?? systemRuntime
     // A port that the OS has picked says nothing about the ports of other nodes.
     const ownPorts = [advertised.port, bind.port].filter((port) => port !== bind.port || !options.bind?.endsWith(':0'))
     return new SeedLookup({
@@ -356,7 +356,7 @@ export class Membership {
   }
 
   #createSeedJoiner(options: MembershipOptions, bound: Bound, snapshotAddresses: readonly HostPort[]): SeedJoiner {
-    const { clock, random } = runtimeOf(options)
+    const { clock, random } = options.runtime ?? systemRuntime
     const lookup = this.#seedLookup
     const liveAddresses = (): ReadonlySet<string> =>
       new Set(this.#swim.isUnanswered ? [] : this.#livePeers().map(({ address }) => address))
@@ -478,7 +478,7 @@ export class Membership {
 
   /** Returns the other members that are alive or suspect. */
   #livePeers(): Member[] {
-    return this.members().filter(({ name, state }) => name !== this.name && (state === 'alive' || state === 'suspect'))
+    return this.members().filter((member) => member.name !== this.name && isLive(member))
   }
 
   #notice(notice: Notice): void {
@@ -495,11 +495,6 @@ export class Membership {
       log.write(this.name, 'a listener threw an error')
     }
   }
-}
-
-/** Applies the `random` option to the runtime, so that a node on real sockets can be seeded. */
-function runtimeOf({ runtime = systemRuntime, random = runtime.random }: MembershipOptions): Runtime {
-  return { ...runtime, random }
 }
 
 function createSwim(

@@ -2,7 +2,6 @@
 import { ShoalError } from '../base/errors.js'
 import type { PayloadHandler } from '../base/gossip-payload.js'
 import { NAME_BYTES_MAX } from '../base/names.js'
-import type { Random } from '../base/random.js'
 import type { Runtime } from '../base/runtime.js'
 import type { AdmissionHooks } from './admission/hooks.js'
 import type { DelegateProtocol, Profile, SwimConfig } from './core/config.js'
@@ -67,19 +66,12 @@ export interface MembershipOptions extends AdmissionHooks {
   readonly compress?: boolean
   /** Handles the messages and state that an application sends along with gossip. */
   readonly payload?: PayloadHandler
-  /** The source of randomness. Pass a seeded one to make a run repeatable. Default: the system's. */
-  readonly random?: Random
-  /** Replaces the system's clock and sockets. */
+  /** Replaces the system's clock, random numbers and sockets. */
   readonly runtime?: Runtime
   /** Called when a member joins, changes, leaves or dies. */
   readonly onEvent?: (event: MemberEvent) => void
   /** Called for problems that do not stop this node. */
   readonly onNotice?: (notice: Notice) => void
-}
-
-export interface LeaveResult {
-  /** True if the leave was sent to enough members; false if the time ran out first. */
-  readonly told: boolean
 }
 
 export interface MembershipStats extends SwimStats, PacketStats {

@@ -131,7 +131,7 @@ describe.skipIf(missing !== undefined).concurrent.each(KINDS)('with $kind', ({ n
     for (let life = 1; life <= 3; life++) {
       const leaver = await start('leaver')
       await untilSteadyShow('leaver', 'alive')
-      expect(await leaver.leave(60_000)).toEqual({ told: true })
+      expect(await leaver.leave(60_000)).toBe(true)
       await untilSteadyShow('leaver', 'left')
       await leaver.close()
       for (const agent of steady) {
@@ -152,7 +152,7 @@ describe.skipIf(missing !== undefined).concurrent.each(KINDS)('with $kind', ({ n
       return log.slice(log.indexOf('Force leaving node: forced')).includes('messageJoinType: forced')
     })
     await untilSteadyShow('forced', 'alive')
-    expect(await forced.leave(60_000)).toEqual({ told: true })
+    expect(await forced.leave(60_000)).toBe(true)
     await untilSteadyShow('forced', 'left')
   })
 

@@ -175,7 +175,7 @@ describe.skipIf(missing !== undefined).concurrent('memberships among serf agents
     const names = open.map(({ name }) => name)
     await expectLeaves(cluster, names, async () => {
       const results = await Promise.all(open.map((membership) => membership.leave(60_000)))
-      expect(results).toEqual(open.map(() => ({ told: true })))
+      expect(results).toEqual(open.map(() => true))
     })
   })
 })

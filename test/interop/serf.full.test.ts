@@ -72,7 +72,7 @@ describe.skipIf(missing !== undefined)('a membership among serf agents', () => {
   })
 
   it('is shown as left by each agent, and never as failed', async () => {
-    const { told } = await membership.leave(60_000)
+    const told = await membership.leave(60_000)
     expect(told).toBe(true)
     await expectLeft(cluster.agents.slice(0, 2), membership.name)
   })

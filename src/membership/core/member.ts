@@ -175,8 +175,8 @@ export function isKnown(entry: MemberEntry): boolean {
   return entry.incarnation >= 0
 }
 
-export function isLive(entry: MemberEntry): boolean {
-  return entry.state === 'alive' || entry.state === 'suspect'
+export function isLive({ state }: Pick<Member, 'state'>): boolean {
+  return state === 'alive' || state === 'suspect'
 }
 
 /** Whether the message changes the tags of a live member. */

@@ -1,11 +1,10 @@
 /**
  * Encrypts and decrypts memberlist's envelope, `version | nonce | ciphertext | tag`, with AES-GCM. Nonces always come
- * from the system's randomness, even if a node has its own `random`.
+ * from the system's randomness, even if a node has a seeded `random`.
  */
 
 import { builtinModule } from '../../base/platform.js'
 import { ENCRYPTION_OVERHEAD_BYTES } from '../wire/encryption.js'
-import type { Decryptor, EncryptRequest } from './envelope.js'
 import type { Keyring } from './keyring.js'
 
 /**
@@ -21,7 +20,15 @@ const TAG_BYTES = 16
 const BLOCK_BYTES = 16
 const GCM = { authTagLength: TAG_BYTES }
 
-export class GossipCipher implements Decryptor {
+interface EncryptRequest {
+  readonly plain: Uint8Array
+  /** Additional authenticated data, which is not part of the envelope. */
+  readonly aad: Uint8Array
+  /** Bytes that are written unencrypted before the envelope. */
+  readonly prefix: Uint8Array
+}
+
+export class GossipCipher {
   readonly #keyring: Keyring
   /** Loaded only here, because nodes without keys do not need it. */
   readonly #crypto = builtinModule('node:crypto')

@@ -9,26 +9,10 @@ import { ENCRYPTION_OVERHEAD_BYTES, EncryptedStreamReader, encryptedHeader, stre
 import { assertLabel, type LabelResult, LabelStripper, labelHeader, stripLabel } from '../wire/label.js'
 import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.js'
 import { StreamDecoder, type StreamResult } from '../wire/stream.js'
+import type { GossipCipher } from './cipher.js'
 
 interface StreamReader {
   readonly push: (chunk: Uint8Array) => StreamResult
-}
-
-export interface EncryptRequest {
-  readonly plain: Uint8Array
-  /** Additional authenticated data, which is not part of the envelope. */
-  readonly aad: Uint8Array
-  /** Bytes that are written unencrypted before the envelope. */
-  readonly prefix: Uint8Array
-}
-
-export interface Decryptor {
-  readonly decrypt: (envelope: Uint8Array, aad: Uint8Array) => Uint8Array | undefined
-}
-
-/** The cipher of a cluster with keys. */
-export interface Cipher extends Decryptor {
-  readonly encrypt: (request: EncryptRequest) => Uint8Array
 }
 
 /** The same limit as memberlist's. It fits a push/pull of twenty thousand members with full metadata. */
@@ -41,11 +25,11 @@ export class Envelope {
   readonly #label: string
   readonly #labelBytes: Uint8Array
   readonly #header: Uint8Array
-  readonly #cipher: Cipher | undefined
+  readonly #cipher: GossipCipher | undefined
   readonly #compresses: boolean
 
   /** Throws INVALID_OPTION for an invalid label. Without `cipher`, everything is plaintext. */
-  constructor(label: string, cipher?: Cipher, compresses: boolean = false) {
+  constructor(label: string, cipher?: GossipCipher, compresses: boolean = false) {
     assertLabel(label)
     this.#compresses = compresses
     this.#label = label
@@ -143,7 +127,7 @@ export class Envelope {
     return { push }
   }
 
-  #encryptedReader(cipher: Cipher, decoder: StreamDecoder): StreamReader {
+  #encryptedReader(cipher: GossipCipher, decoder: StreamDecoder): StreamReader {
     return new EncryptedStreamReader({
       label: this.#labelBytes,
       maxBytes: STREAM_BYTES_MAX,

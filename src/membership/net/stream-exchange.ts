@@ -3,12 +3,12 @@
  * failure is returned with a reason code, a message, and the outcome of the connection attempt.
  */
 import type { Socket } from 'node:net'
-import type { HostPort } from '../../base/address.js'
 import type { Clock } from '../../base/clock.js'
 import { codeOf } from '../../base/errors.js'
 import { isShoalPayload } from '../../base/gossip-payload.js'
 import type { Sockets } from '../../base/runtime.js'
 import { setStallAwareTimeout } from '../../base/stall.js'
+import type { Effect } from '../core/effects.js'
 import {
   type ConnectOutcome,
   type ExchangeFailureReason,
@@ -19,14 +19,7 @@ import {
 import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.js'
 import { type Envelope, explainBadReply, isKeyMismatch } from './envelope.js'
 
-export interface StreamExchange {
-  readonly to: HostPort
-  readonly bytes: Uint8Array
-  readonly expectReply: boolean
-  readonly timeoutMs: number
-  /** The connect timeout. The default is `timeoutMs`. */
-  readonly connectMs?: number
-}
+export type StreamExchange = Omit<Extract<Effect, { type: 'exchange' }>, 'type' | 'id' | 'isJoin'>
 
 interface ExchangeContext {
   readonly envelope: Envelope

@@ -2,6 +2,7 @@
  * Limits incoming gossip streams: the total number, the number per address, and the bytes that they buffer together.
  * This class only does the accounting. The transport opens and closes the streams.
  */
+import { addCount } from '../../base/counters.js'
 
 interface SlotLimits {
   readonly streams: number
@@ -48,8 +49,6 @@ export class StreamSlots {
     if (slot === undefined) return
     this.#slots.delete(id)
     this.#bytes -= slot.bytes
-    const left = (this.#perAddress.get(slot.address) ?? 1) - 1
-    if (left === 0) this.#perAddress.delete(slot.address)
-    else this.#perAddress.set(slot.address, left)
+    addCount(this.#perAddress, slot.address, -1)
   }
 }

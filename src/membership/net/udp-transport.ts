@@ -97,13 +97,8 @@ export class UdpTransport {
     return this.#received
   }
 
-  /** The number of datagrams that the OS did not accept, by error code. */
-  get sendErrors(): Readonly<Record<string, number>> {
-    return Object.fromEntries(this.#sendErrors)
-  }
-
   stats(): PacketStats {
-    const sendErrorsByCode = this.sendErrors
+    const sendErrorsByCode = Object.fromEntries(this.#sendErrors)
     return {
       packetsReceived: this.#received,
       packetBytesReceived: this.#bytesReceived,

@@ -59,7 +59,7 @@ describe('a packet that the OS does not accept', () => {
       }
       socket.outcome = undefined
       transport.send(Uint8Array.of(1), TO)
-      expect(transport.sendErrors).toEqual(Object.fromEntries(CODES.map((code) => [code, 1])))
+      expect(transport.stats().sendErrorsByCode).toEqual(Object.fromEntries(CODES.map((code) => [code, 1])))
       expect(socket.closed).toBe(0)
     },
   )
@@ -73,8 +73,8 @@ describe('a packet that the OS does not accept', () => {
     for (let i = 0; i < 20; i++) transport.send(Uint8Array.of(1), { host: '127.0.0.1', port })
     transport.send(Uint8Array.of(1), { host: '127.0.0.1', port: 0 })
     transport.send(new Uint8Array(70_000), { host: '127.0.0.1', port })
-    await until('two codes', () => Object.keys(transport.sendErrors).length >= 2, {
-      show: () => transport.sendErrors,
+    await until('two codes', () => Object.keys(transport.stats().sendErrorsByCode).length >= 2, {
+      show: () => transport.stats().sendErrorsByCode,
     })
     const arrived = new Promise<void>((resolve) =>
       transport.listen(
@@ -101,7 +101,7 @@ it('a UDP socket reports an error event and stays usable', async () => {
   })
   socket.emit('error', Object.assign(new Error('recvmsg ECONNREFUSED'), { code: 'ECONNREFUSED' }))
   expect(errors).toHaveLength(1)
-  expect(transport.sendErrors).toEqual({ ECONNREFUSED: 1 })
+  expect(transport.stats().sendErrorsByCode).toEqual({ ECONNREFUSED: 1 })
   transport.send(Uint8Array.of(1), { host: '127.0.0.1', port: transport.port })
   await arrived
   await transport.close()

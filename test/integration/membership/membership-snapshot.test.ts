@@ -179,7 +179,7 @@ it('a failed write is reported once and counted, and the node keeps running', as
   await until('the failure was counted', () => a.membership.stats().snapshotErrors === 1)
   expect(notices(a)).toEqual([expect.stringContaining('not written: ENOENT')])
   await a.untilState('b', 'alive')
-  expect(await a.membership.leave(20_000)).toEqual({ told: true })
+  expect(await a.membership.leave(20_000)).toBe(true)
   await a.membership.close()
   expect(notices(a)).toHaveLength(1)
 })

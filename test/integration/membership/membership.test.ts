@@ -17,7 +17,7 @@ afterEach(async () => {
 
 it('a node that leaves is listed as left by all members, and never as dead', async () => {
   const [a, b, c, d] = await newCluster().form('a', 'b', 'c', 'd')
-  expect(await d!.membership.leave(20_000)).toEqual({ told: true })
+  expect(await d!.membership.leave(20_000)).toBe(true)
   await Promise.all([a!, b!, c!].map((node) => node.untilState('d', 'left')))
   await d!.membership.close()
   expect(a!.events.filter(({ member }) => member.name === 'd').map(({ type }) => type)).not.toContain('dead')
@@ -71,7 +71,7 @@ it('close is idempotent, and other methods are harmless after it', async () => {
   await a!.membership.close()
   a!.membership.setTags({ role: 'late' })
   a!.membership.syncWith('b')
-  expect(await a!.membership.leave(1_000)).toEqual({ told: false })
+  expect(await a!.membership.leave(1_000)).toBe(false)
   expect(await a!.membership.join([b!.membership.address])).toMatchObject([{ error: 'closed' }])
 })
 
