@@ -57,7 +57,7 @@ export class SnapshotWriter {
   private constructor(file: SnapshotFile, owner: Owner, found: LoadedSnapshot) {
     this.#file = file
     this.#owner = owner
-    this.initialAddresses = found.initialAddresses
+    this.initialAddresses = found.initialAddresses ?? []
     this.#written = found.text
     this.#ignored = found.ignored
   }
@@ -66,13 +66,8 @@ export class SnapshotWriter {
    * Rejects with INVALID_OPTION if the path can never be used. A file that cannot be read as a snapshot is ignored and
    * reported.
    */
-  static async open(path: unknown, owner: Owner): Promise<SnapshotWriter> {
-    if (typeof path !== 'string' || path === '') {
-      throw new ShoalError(
-        'INVALID_OPTION',
-        `snapshot must be the path of a file, got ${path === '' ? "''" : typeof path}`,
-      )
-    }
+  static async open(path: string, owner: Owner): Promise<SnapshotWriter> {
+    if (path === '') throw new ShoalError('INVALID_OPTION', "snapshot must be the path of a file, got ''")
     const opened = (async (): Promise<SnapshotWriter> => {
       const file = await SnapshotFile.open(path)
       return new SnapshotWriter(file, owner, await loadSnapshot(file, owner.cluster))
@@ -182,20 +177,18 @@ export class SnapshotWriter {
 }
 
 interface LoadedSnapshot {
-  readonly initialAddresses: readonly HostPort[]
-  readonly text: string | undefined
-  readonly ignored: string | undefined
+  readonly initialAddresses?: readonly HostPort[]
+  readonly text?: string
+  readonly ignored?: string
 }
 
 async function loadSnapshot(file: SnapshotFile, cluster: string): Promise<LoadedSnapshot> {
-  const read = await file.read(SNAPSHOT_BYTES_MAX)
-  if (read.kind === 'none') return { initialAddresses: [], text: undefined, ignored: undefined }
-  if (read.kind === 'too-large') {
-    return { initialAddresses: [], text: undefined, ignored: `it is larger than ${SNAPSHOT_BYTES_MAX} bytes` }
-  }
-  const parsed = parseSnapshot(read.text, cluster)
-  if (parsed.ok) return { initialAddresses: parsed.addresses, text: read.text, ignored: undefined }
-  return { initialAddresses: [], text: undefined, ignored: parsed.reason }
+  const bytes = await file.read(SNAPSHOT_BYTES_MAX + 1)
+  if (bytes === undefined) return {}
+  if (bytes.length > SNAPSHOT_BYTES_MAX) return { ignored: `it is larger than ${SNAPSHOT_BYTES_MAX} bytes` }
+  const text = bytes.toString()
+  const parsed = parseSnapshot(text, cluster)
+  return parsed.ok ? { initialAddresses: parsed.addresses, text } : { ignored: parsed.reason }
 }
 
 function reasonOf(error: unknown): string {

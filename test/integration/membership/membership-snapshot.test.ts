@@ -157,14 +157,16 @@ it('a path that can never be written is rejected at the start, and the error nam
   scene: { folder, cluster },
 }) => {
   await writeFile(join(folder, 'file'), '')
-  const bad = [folder, join(folder, 'missing', 'x'), join(folder, 'file', 'x'), '/dev/null', '/proc/x', '', 7]
-  for (const snapshot of bad as string[]) {
+  const bad = [folder, join(folder, 'missing', 'x'), join(folder, 'file', 'x'), '/dev/null', '/proc/x', '']
+  for (const snapshot of bad) {
     const failure = await rejection(cluster.start('a', { snapshot }))
     expect(failure, snapshot).toMatchObject({ code: 'INVALID_OPTION', message: expect.stringContaining('snapshot') })
-    if (typeof snapshot === 'string') expect((failure as Error).message).toContain(snapshot)
+    expect((failure as Error).message).toContain(snapshot)
   }
   const failure = await rejection(createNode({ cluster: 'shop', bind: '127.0.0.1:0', snapshot: folder }))
   expect(failure).toMatchObject({ code: 'INVALID_OPTION', message: expect.stringContaining('it is a directory') })
+  const notText = await rejection(createNode({ cluster: 'shop', bind: '127.0.0.1:0', snapshot: 7 as never }))
+  expect(notText).toMatchObject({ code: 'INVALID_OPTION', message: expect.stringContaining('snapshot') })
 })
 
 it('a failed write is reported once and counted, and the node keeps running', async ({
