@@ -3,7 +3,7 @@ import { abortSignal, checkOptions, checkValue, unchecked } from '../base/option
 import { incompatibilityOf, isCompatible } from '../base/versions.js'
 import type { NodeMetrics } from '../metrics/node-metrics.js'
 import type { Instance, ServiceSource, ServiceWatch, WaitOptions } from '../registry/index.js'
-import { waitForServices, watchService } from '../registry/index.js'
+import { Watch, waitForServices } from '../registry/index.js'
 import { type Contract, isContract, type ServiceRef } from '../rpc/index.js'
 import type { ResolvedOptions } from './options/resolve-options.js'
 import { nameOf, serviceList } from './service-names.js'
@@ -67,6 +67,6 @@ export class ServiceWaiter {
   watch(service: ServiceRef, options: WatchOptions): ServiceWatch {
     const name = nameOf(service)
     this.#parts.metrics?.watch(name)
-    return watchService(this.#parts.source, name, checkOptions('watch', options, { signal: abortSignal }))
+    return new Watch(this.#parts.source, name, checkOptions('watch', options, { signal: abortSignal }).signal)
   }
 }

@@ -32,18 +32,12 @@ export interface RecheckCounts {
 }
 
 export class HashCheck {
+  readonly counts = { begun: 0, same: 0, different: 0 }
   readonly #parts: HashCheckParts
   #mismatches = 0
-  #begun = 0
-  #same = 0
-  #different = 0
 
   constructor(parts: HashCheckParts) {
     this.#parts = parts
-  }
-
-  get counts(): RecheckCounts {
-    return { begun: this.#begun, same: this.#same, different: this.#different }
   }
 
   sendHash(): void {
@@ -51,7 +45,7 @@ export class HashCheck {
     const peers = view.peers()
     const peer = peers[randomInt(random, peers.length)]
     if (peer === undefined) return
-    this.#begun++
+    this.counts.begun++
     const bytes = encodeMessage({ kind: 'recheck', node, hash: this.#hash() })
     emit({ type: 'send', node: peer, bytes, mayBeLost: true }) // UDP is enough, because the check repeats.
   }
@@ -65,10 +59,10 @@ export class HashCheck {
     if (!view.isPeer(node)) return false
     const { a, b } = this.#hash()
     if (hash.a === a && hash.b === b) {
-      this.#same++
+      this.counts.same++
       return true
     }
-    this.#different++
+    this.counts.different++
     if (this.#mismatches >= MISMATCHES_MAX) return false
     this.#mismatches++
     emit({ type: 'sync', node })

@@ -2,31 +2,20 @@
  * An async iterator over the changes of one service. It first yields the current instances as `up` events, and then
  * every change. It is subscribed from the first `next()` until the loop ends, the signal aborts or the node closes.
  */
-import { abortSignal, checkValue } from '../base/options.js'
 import type { ServiceSource } from './feed.js'
 import type { RegistryEvent } from './records/effects.js'
-
-export interface WatchOptions {
-  /** Aborting ends the iteration without an error. */
-  readonly signal?: AbortSignal | undefined
-}
 
 /** The changes of one service, for `for await`. Use one watch for each loop. */
 export interface ServiceWatch extends AsyncIterator<RegistryEvent, undefined, undefined> {
   [Symbol.asyncIterator](): ServiceWatch
 }
 
-/** Throws INVALID_ARGUMENT if `signal` is not an AbortSignal. */
-export function watchService(source: ServiceSource, service: string, options: WatchOptions = {}): ServiceWatch {
-  if (options.signal !== undefined) checkValue('signal', options.signal, abortSignal)
-  return new Watch(source, service, options.signal)
-}
-
 type Waiter = (result: IteratorResult<RegistryEvent, undefined>) => void
 
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined }
 
-class Watch implements ServiceWatch {
+/** Aborting the signal ends the iteration without an error. */
+export class Watch implements ServiceWatch {
   readonly #source: ServiceSource
   readonly #service: string
   readonly #signal: AbortSignal | undefined
@@ -36,7 +25,7 @@ class Watch implements ServiceWatch {
   #phase: 'new' | 'live' | 'ended' = 'new'
   #unsubscribe: (() => void) | undefined
 
-  constructor(source: ServiceSource, service: string, signal: AbortSignal | undefined) {
+  constructor(source: ServiceSource, service: string, signal?: AbortSignal) {
     this.#source = source
     this.#service = service
     this.#signal = signal

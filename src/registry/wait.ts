@@ -20,34 +20,6 @@ export interface WaitOptions {
   readonly whyMissing?: () => string | undefined
 }
 
-/** Tracks which services of a list still have too few instances. */
-class WaitList {
-  readonly #min: number
-  readonly #counts = new Map<string, number>()
-
-  constructor(services: readonly string[], min: number) {
-    this.#min = min
-    for (const service of services) this.#counts.set(service, 0)
-  }
-
-  has(service: string): boolean {
-    return this.#counts.has(service)
-  }
-
-  update(service: string, count: number): void {
-    if (this.#counts.has(service)) this.#counts.set(service, count)
-  }
-
-  /** Without repeats, in the order of the list. */
-  missing(): string[] {
-    return [...this.#counts].filter(([, count]) => count < this.#min).map(([service]) => service)
-  }
-
-  services(): IterableIterator<string> {
-    return this.#counts.keys()
-  }
-}
-
 /**
  * Resolves once every listed service has `min` running instances at the same time. Rejects with WAIT_TIMEOUT and the
  * missing services, CANCELLED by the signal, CLOSED when the source closes, or INVALID_ARGUMENT for a bad option.
@@ -62,13 +34,14 @@ export async function waitForServices(
   checkValue('timeout', timeoutMs, waitLimit)
   if (signal !== undefined) checkValue('signal', signal, abortSignal)
   if (signal?.aborted) throw cancelled(signal)
-  const list = new WaitList(services, min)
+  const wanted = new Set(services)
+  let missing: string[] = []
   const isComplete = (): boolean => {
-    for (const service of list.services()) list.update(service, source.countInstances(service))
-    return list.missing().length === 0
+    missing = [...wanted].filter((service) => source.countInstances(service) < min)
+    return missing.length === 0
   }
   if (isComplete()) return
-  const timeoutError = (): WaitTimeoutError => new WaitTimeoutError(list.missing(), timeoutMs, options.whyMissing?.())
+  const timeoutError = (): WaitTimeoutError => new WaitTimeoutError(missing, timeoutMs, options.whyMissing?.())
   if (timeoutMs === 0) throw timeoutError()
 
   const cleanups: (() => void)[] = []
@@ -77,7 +50,7 @@ export async function waitForServices(
       const listener: FeedListener = (event) => {
         if (event === undefined)
           return reject(new ShoalError('CLOSED', 'the node or client was closed while waiting for services'))
-        if (list.has(event.instance.service) && isComplete()) resolve()
+        if (wanted.has(event.instance.service) && isComplete()) resolve()
       }
       cleanups.push(source.subscribe(listener))
       if (Number.isFinite(timeoutMs)) {

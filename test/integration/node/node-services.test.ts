@@ -126,6 +126,12 @@ describe('waitForServices', () => {
 })
 
 describe('watch', () => {
+  it('rejects a signal that is not an AbortSignal', async () => {
+    const [a] = await nodes.startAll('a')
+    for (const signal of [null, {}, new AbortController()])
+      expect(() => a.watch('users', { signal: signal as AbortSignal })).toThrow(/pass controller.signal/)
+  })
+
   it('yields the current instances as up, then each change, and ends when its signal is aborted', async () => {
     const [a, b] = await nodes.startAll('a', 'b')
     await a.provide('users', { get: () => 1 })

@@ -3,7 +3,7 @@ import { isShoalError, WaitTimeoutError } from '../../../src/base/errors.js'
 import { ServiceFeed, type ServiceSource } from '../../../src/registry/feed.js'
 import type { RegistryEvent } from '../../../src/registry/records/effects.js'
 import type { Instance } from '../../../src/registry/records/record.js'
-import { watchService } from '../../../src/registry/service-watch.js'
+import { Watch } from '../../../src/registry/service-watch.js'
 import { type SetTimer, type WaitOptions, waitForServices } from '../../../src/registry/wait.js'
 
 /** A service source whose instances and timers the test controls. */
@@ -123,7 +123,7 @@ describe('watching a service', () => {
   test('gives a slow consumer the latest state of each instance, and omits short-lived instances', async () => {
     const source = new FakeSource()
     source.up('users', 'a')
-    const watch = watchService(source, 'users')
+    const watch = new Watch(source, 'users')
     expect(shown((await watch.next()).value!)).toBe('up a')
     for (let i = 0; i < 10_000; i++) {
       source.down('users', 'a')
@@ -142,7 +142,7 @@ describe('watching a service', () => {
 
   test('resolves concurrent reads in order, each with its own change', async () => {
     const source = new FakeSource()
-    const watch = watchService(source, 'users')
+    const watch = new Watch(source, 'users')
     const reads = Promise.all([watch.next(), watch.next(), watch.next()])
     source.up('users', 'a')
     source.up('users', 'b')
@@ -155,10 +155,7 @@ describe('watching a service', () => {
   })
 
   test('subscribes on the first read, and unsubscribes on return, throw, abort and close', async () => {
-    const endings: [
-      string,
-      (watch: ReturnType<typeof watchService>, source: FakeSource, control: AbortController) => unknown,
-    ][] = [
+    const endings: [string, (watch: Watch, source: FakeSource, control: AbortController) => unknown][] = [
       ['return', (watch) => watch.return?.()],
       ['throw', (watch) => watch.throw?.(new Error('stop')).catch(() => {})],
       ['signal', (_watch, _stage, control) => control.abort()],
@@ -167,7 +164,7 @@ describe('watching a service', () => {
     for (const [name, end] of endings) {
       const source = new FakeSource()
       const control = new AbortController()
-      const watch = watchService(source, 'users', { signal: control.signal })
+      const watch = new Watch(source, 'users', control.signal)
       expect(source.feed.size).toBe(0)
       const waiting = watch.next()
       expect(source.feed.size).toBe(1)
@@ -178,24 +175,16 @@ describe('watching a service', () => {
     }
   })
 
-  test('rejects a signal that is not an AbortSignal', () => {
-    for (const signal of [null, {}, new AbortController()]) {
-      expect(() => watchService(new FakeSource(), 'users', { signal: signal as AbortSignal })).toThrow(
-        /pass controller.signal/,
-      )
-    }
-  })
-
   test('never subscribes if it was ended first, and rethrows the error passed to throw()', async () => {
     const source = new FakeSource()
-    const aborted = watchService(source, 'users', { signal: AbortSignal.abort() })
+    const aborted = new Watch(source, 'users', AbortSignal.abort())
     expect(await aborted.next()).toEqual({ done: true, value: undefined })
-    const returned = watchService(source, 'users')
+    const returned = new Watch(source, 'users')
     await returned.return?.()
     expect(await returned.next()).toEqual({ done: true, value: undefined })
-    await expect(watchService(source, 'users').throw?.(new Error('stop'))).rejects.toThrow('stop')
+    await expect(new Watch(source, 'users').throw?.(new Error('stop'))).rejects.toThrow('stop')
     source.feed.close()
-    expect(await watchService(source, 'users').next()).toEqual({ done: true, value: undefined })
+    expect(await new Watch(source, 'users').next()).toEqual({ done: true, value: undefined })
     expect(source.isCleanedUp).toBe(true)
   })
 })

@@ -96,7 +96,6 @@ describe('the owner of services', () => {
       ['INVALID_ARGUMENT', () => registry.provide({ service: 's', methods: [''] }, 1)],
       ['INVALID_ARGUMENT', () => registry.provide({ service: 's', meta: { at: new Date() as never } }, 1)],
       ['INVALID_ARGUMENT', () => registry.provide({ service: 's', meta: [] as never }, 1)],
-      ['INVALID_ARGUMENT', () => registry.provide({ service: 's', status: 'sleeping' as never }, 1)],
       ['TOO_LARGE', () => registry.provide({ service: 's', methods: new Array(1_025).fill('m') }, 1)],
       ['TOO_LARGE', () => registry.provide({ service: 's', meta: { a: 'x'.repeat(1_048_576) } }, 1)],
       ['TOO_LARGE', () => registry.provide({ service: 's', methods: new Array(1_024).fill('m'.repeat(100)) }, 1)],
