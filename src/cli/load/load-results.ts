@@ -60,7 +60,7 @@ class Tally {
 
   p99With(ages: readonly number[]): number {
     const copy = new Tally()
-    copy.#percentiles.merge(this.#percentiles.buckets())
+    copy.#percentiles.merge(this.#percentiles.read().buckets)
     copy.#maxMs = this.#maxMs
     for (const age of ages) copy.add(age, false)
     return copy.latencies().p99Ms ?? 0

@@ -4,18 +4,24 @@ const PER_OCTAVE = 8
 /** Each octave doubles the duration, so the buckets range from one microsecond to about half an hour. */
 const OCTAVES = 31
 
-/** The buckets of a histogram that are not empty. This type is part of the wire protocol. */
-export type DurationBuckets = readonly (readonly [index: number, count: number])[]
+/** This type is part of the wire protocol. */
+export interface Durations {
+  readonly sumMs: number
+  /** The buckets that are not empty, for `merge`. Their counts add up to the number of timed calls. */
+  readonly buckets: readonly (readonly [index: number, count: number])[]
+}
 
 export class Percentiles {
   readonly #counts = new Uint32Array(PER_OCTAVE * OCTAVES)
   #total = 0
+  #sumMs = 0
 
   add(ms: number): void {
     const quantile = Math.floor(PER_OCTAVE * Math.log2(Math.max(1, 1_000 * ms)))
     const index = Math.min(quantile, this.#counts.length - 1)
     this.#counts[index] = (this.#counts[index] ?? 0) + 1
     this.#total++
+    this.#sumMs += ms
   }
 
   /** Returns the duration in ms at this quantile (0 to 1), or undefined if nothing was recorded. */
@@ -29,16 +35,16 @@ export class Percentiles {
     return 2 ** ((index + 0.5) / PER_OCTAVE) / 1_000
   }
 
-  buckets(): DurationBuckets {
+  read(): Durations {
     const buckets: [number, number][] = []
     this.#counts.forEach((count, index) => {
       if (count > 0) buckets.push([index, count])
     })
-    return buckets
+    return { sumMs: this.#sumMs, buckets }
   }
 
   /** Adds the buckets of another histogram. Invalid buckets are skipped, because they come from the network. */
-  merge(buckets: DurationBuckets): void {
+  merge(buckets: Durations['buckets']): void {
     for (const bucket of buckets) {
       if (!Array.isArray(bucket)) continue
       const [index, count] = bucket
@@ -52,5 +58,6 @@ export class Percentiles {
   clear(): void {
     this.#counts.fill(0)
     this.#total = 0
+    this.#sumMs = 0
   }
 }

@@ -241,7 +241,7 @@ function firstFailure({ listed }: Call, results: unknown): unknown {
   return errors.find((error) => isFailure(error, listed))
 }
 
-function partyOf(handler: IncomingCall | undefined): Party {
+export function partyOf(handler: IncomingCall | undefined): Party {
   if (handler === undefined) return PROCESS
   if (handler.service === EVENTS_SERVICE) return subscriberOf(handler.group)
   return isBuiltIn(handler.service) ? PROCESS : { kind: 'service', name: handler.service }

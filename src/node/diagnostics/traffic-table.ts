@@ -4,14 +4,7 @@
  */
 import { OTHER } from '../../metrics/call-series.js'
 import { Percentiles } from './percentiles.js'
-import {
-  type Durations,
-  type EdgeTraffic,
-  type Party,
-  type ServedTraffic,
-  TRAFFIC_ROWS_MAX,
-  type Traffic,
-} from './traffic.js'
+import { type EdgeTraffic, type Party, type ServedTraffic, TRAFFIC_ROWS_MAX, type Traffic } from './traffic.js'
 
 /** From this many rows on, new methods and events share one row for each pair of parties. */
 const NAMED_ROWS_MAX = 150
@@ -45,25 +38,11 @@ interface EdgeSample extends EndedWork {
   readonly isKnown: boolean
 }
 
-class DurationSum {
-  #sumMs = 0
-  readonly #percentiles = new Percentiles()
-
-  add(ms: number): void {
-    this.#sumMs += ms
-    this.#percentiles.add(ms)
-  }
-
-  read(): Durations {
-    return { sumMs: this.#sumMs, buckets: this.#percentiles.buckets() }
-  }
-}
-
 class CallRow {
   count = 0
   failed = 0
   code: string | undefined
-  readonly latency = new DurationSum()
+  readonly latency = new Percentiles()
   #lead = 0
 
   /** Keeps the code that the majority of the errors have, if there is one (Boyer-Moore majority vote). */
@@ -76,8 +55,8 @@ class CallRow {
 class ServedRow extends CallRow {
   passedOn = 0
   refused = 0
-  readonly own = new DurationSum()
-  uploads: { readonly latency: DurationSum; readonly own: DurationSum } | undefined
+  readonly own = new Percentiles()
+  uploads: { readonly latency: Percentiles; readonly own: Percentiles } | undefined
 }
 
 type EdgeRow = CallRow & Pick<EdgeTraffic, 'from' | 'to' | 'method'>
@@ -99,7 +78,7 @@ export class TrafficTable {
     if (outcome === 'failed' || outcome === 'passed-on') row.failed++
     if (outcome === 'passed-on') row.passedOn++
     if (ms === undefined) return
-    if (isUpload) row.uploads ??= { latency: new DurationSum(), own: new DurationSum() }
+    if (isUpload) row.uploads ??= { latency: new Percentiles(), own: new Percentiles() }
     const { latency, own } = (isUpload && row.uploads) || row
     latency.add(ms)
     own.add(ownMs)

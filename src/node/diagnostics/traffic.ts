@@ -6,9 +6,9 @@
  * Calls that are still running after a second have separate rows, with counts of 0 and the durations so far.
  */
 import type { GroupBacklog } from '../../events/index.js'
-import type { DurationBuckets } from './percentiles.js'
+import type { Durations } from './percentiles.js'
 
-export type { GroupBacklog }
+export type { Durations, GroupBacklog }
 
 /** The second argument of `figures`. */
 export interface StatsRequest {
@@ -25,12 +25,6 @@ export const TRAFFIC_ROWS_MAX = 200
 export interface Party {
   readonly kind: 'service' | 'group' | 'process'
   readonly name: string
-}
-
-export interface Durations {
-  readonly sumMs: number
-  /** Merge buckets and read quantiles with `Percentiles`. Their counts add up to the number of timed calls. */
-  readonly buckets: DurationBuckets
 }
 
 /** The calls of one method, or the runs of one event handler, that ended in the interval. */

@@ -7,6 +7,7 @@ import { isBuiltIn } from '../../base/names.js'
 import type { Events } from '../../events/index.js'
 import { type IncomingCall, isAsyncIterable, isFull, type Rpc } from '../../rpc/index.js'
 import { type Party, TRAFFIC_ROWS_MAX } from './traffic.js'
+import { partyOf } from './traffic-meter.js'
 
 /** The unfinished calls of one method or subscriber on one node. Waiting calls have one row for each `from`. */
 export interface UnfinishedCalls {
@@ -68,7 +69,7 @@ export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): Unfi
     }
   }
   for (const { service, method, parent } of rpc.calls.queue.calls()) {
-    if (!isBuiltIn(service)) rowOf({ kind: 'service', name: service, method, from: callerOf(parent) }).waiting++
+    if (!isBuiltIn(service)) rowOf({ kind: 'service', name: service, method, from: partyOf(parent) }).waiting++
   }
   // An idle member has a row too, which shows that the events that other members refuse are not lost.
   for (const { group, held, queued, running } of events.groups())
@@ -81,13 +82,6 @@ export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): Unfi
 function targetOf({ service, method, group }: IncomingCall): Target {
   if (group === undefined) return { kind: 'service', name: service, method }
   return group === '' ? { kind: 'pattern', name: method, method: '' } : { kind: 'group', name: group, method }
-}
-
-function callerOf(handler: IncomingCall | undefined): Party {
-  if (handler?.group) return { kind: 'group', name: handler.group }
-  return handler && !isBuiltIn(handler.service)
-    ? { kind: 'service', name: handler.service }
-    : { kind: 'process', name: '' }
 }
 
 function addRunning(row: Row, call: IncomingCall, now: number): void {

@@ -26,7 +26,7 @@ const service = (name: string): Party => ({ kind: 'service', name })
 function durations(count: number, ms: number): Durations {
   const histogram = new Percentiles()
   for (let n = 0; n < count; n++) histogram.add(ms)
-  return { sumMs: count * ms, buckets: histogram.buckets() }
+  return { sumMs: count * ms, buckets: histogram.read().buckets }
 }
 
 function served(by: Party, ms: number, ownMs = ms, rest: object = {}): object {
