@@ -49,7 +49,8 @@ function ipOf(bytes: Uint8Array): string {
   if (isV4Mapped(bytes)) return bytes.subarray(12).join('.')
   const groups: string[] = []
   for (let i = 0; i < 16; i += 2) groups.push((((bytes[i] ?? 0) << 8) | (bytes[i + 1] ?? 0)).toString(16))
-  return compressZeroes(groups)
+  // A URL replaces the longest run of zeroes with `::`, as RFC 5952 requires.
+  return new URL(`http://[${groups.join(':')}]`).hostname.slice(1, -1)
 }
 
 /** Gives each IP address a single spelling: IPv6 shortened, v4-mapped as IPv4. Host names are returned unchanged. */
@@ -138,16 +139,6 @@ function groupBytes(half: string): number[] | undefined {
 function isV4Mapped(bytes: Uint8Array): boolean {
   for (let i = 0; i < 10; i++) if (bytes[i] !== 0) return false
   return bytes[10] === 255 && bytes[11] === 255
-}
-
-function compressZeroes(groups: readonly string[]): string {
-  const full = groups.join(':')
-  const runs = [...full.matchAll(/(?:^|(?<=:))0(?::0)+(?=:|$)/g)].sort((a, b) => b[0].length - a[0].length)
-  const longest = runs[0]
-  if (longest === undefined) return full
-  const before = full.slice(0, longest.index).replace(/:$/, '')
-  const after = full.slice(longest.index + longest[0].length).replace(/^:/, '')
-  return `${before}::${after}`
 }
 
 /** Explains why a bind can fail with EACCES. */

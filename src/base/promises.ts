@@ -50,3 +50,22 @@ export function within<T>(work: Promise<T>, ms: number, clock: Clock): Promise<T
     work.then(resolve, reject)
   })
 }
+
+/**
+ * Resolves when `wake` is called, or when one of the signals is aborted. `start` arranges the call of `wake`, and
+ * returns a function that undoes that.
+ */
+export function waitUnlessAborted(
+  signals: readonly AbortSignal[],
+  start: (wake: () => void) => () => void,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      stop()
+      for (const signal of signals) signal.removeEventListener('abort', wake)
+      resolve()
+    }
+    const stop = start(wake)
+    for (const signal of signals) signal.addEventListener('abort', wake)
+  })
+}

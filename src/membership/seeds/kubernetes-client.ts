@@ -3,8 +3,9 @@ import type { IncomingMessage } from 'node:http'
 import { isIPv6 } from 'node:net'
 import type { PeerCertificate } from 'node:tls'
 import type { HostPort } from '../../base/address.js'
-import type { Clock } from '../../base/clock.js'
+import { type Clock, timerSetter } from '../../base/clock.js'
 import { builtinModule } from '../../base/platform.js'
+import { waitUnlessAborted } from '../../base/promises.js'
 import { toTrustAnchor } from '../../base/trust-anchor.js'
 
 export interface ApiAccess {
@@ -71,7 +72,7 @@ export class KubernetesClient {
       const now = this.#clock.monotonicMs()
       if (throttled !== undefined && throttled.until > now) {
         if (throttled.until > retryUntil) return throttled.response
-        await this.#sleep(throttled.until - now, signal)
+        await waitUnlessAborted([signal], (wake) => timerSetter(this.#clock)(wake, throttled.until - now))
         continue
       }
       const response = await request(access, path, signal, this.#clock).catch((error: unknown) => {
@@ -81,19 +82,6 @@ export class KubernetesClient {
       const until = this.#clock.monotonicMs() + response.retryAfterMs
       if (until > (this.#throttled?.until ?? now)) this.#throttled = { response, until }
     }
-  }
-
-  /** Resolves early if the signal is aborted. */
-  #sleep(ms: number, signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        this.#clock.clearTimer(timer)
-        signal.removeEventListener('abort', wake)
-        resolve()
-      }
-      const timer = this.#clock.setTimeout(wake, ms)
-      signal.addEventListener('abort', wake)
-    })
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { isShoalError } from '../../base/errors.js'
 import { messageOf } from '../../base/names.js'
+import { waitUnlessAborted } from '../../base/promises.js'
 
 interface LoggedFault {
   /** The node's wall clock, in ms since 1970. */
@@ -51,14 +52,9 @@ export class FaultLog {
   }
 
   #next(signals: readonly AbortSignal[]): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        this.#waiting.delete(wake)
-        for (const signal of signals) signal.removeEventListener('abort', wake)
-        resolve()
-      }
+    return waitUnlessAborted(signals, (wake) => {
       this.#waiting.add(wake)
-      for (const signal of signals) signal.addEventListener('abort', wake)
+      return () => this.#waiting.delete(wake)
     })
   }
 }

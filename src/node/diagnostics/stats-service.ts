@@ -6,6 +6,7 @@ import { formatHostPort } from '../../base/address.js'
 import type { Clock } from '../../base/clock.js'
 import { invalidArgument } from '../../base/errors.js'
 import { describe } from '../../base/names.js'
+import { waitUnlessAborted } from '../../base/promises.js'
 import { EVENTS_SERVICE, type Events } from '../../events/index.js'
 import type { Membership } from '../../membership/index.js'
 import { hasRun } from '../../metrics/call-series.js'
@@ -56,7 +57,7 @@ export function statsModule(sources: StatsSources): {
       const stopListening = sources.membership.onPacket((from) => {
         if (senders.size < ADDRESSES_MAX) senders.add(formatHostPort(from))
       })
-      await sleep(sources.clock, forMs, stopSignalsOf(currentCall()))
+      await sleep(sources.clock, forMs, stopSignalsOfCall())
       stopListening()
       return [...senders]
     },
@@ -69,7 +70,8 @@ function checkPeriod(ms: unknown): void {
 }
 
 /** Returns the signals that must end a long-running call, because the node waits for running calls before it leaves. */
-function stopSignalsOf(call: ReturnType<typeof currentCall>): readonly AbortSignal[] {
+function stopSignalsOfCall(): readonly AbortSignal[] {
+  const call = currentCall()
   return call === undefined ? [] : [call.signal, call.drainSignal]
 }
 
@@ -92,7 +94,7 @@ async function* streamStats(
     },
   })
   const traffic = withTraffic ? sources.traffic.tryOpen() : undefined
-  const stopSignals = stopSignalsOf(currentCall())
+  const stopSignals = stopSignalsOfCall()
   const isStopped = (): boolean => stopSignals.some(({ aborted }) => aborted)
   let before = snapshotCounters(sources)
   try {
@@ -123,14 +125,9 @@ async function* streamStats(
 
 /** Resolves after `ms`, or as soon as one of the signals is aborted. */
 function sleep(clock: Clock, ms: number, signals: readonly AbortSignal[]): Promise<void> {
-  return new Promise((resolve) => {
-    const wake = (): void => {
-      clock.clearTimer(timer)
-      for (const signal of signals) signal.removeEventListener('abort', wake)
-      resolve()
-    }
+  return waitUnlessAborted(signals, (wake) => {
     const timer = clock.setTimeout(wake, ms)
     timer.unref()
-    for (const signal of signals) signal.addEventListener('abort', wake)
+    return () => clock.clearTimer(timer)
   })
 }
