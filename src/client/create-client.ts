@@ -6,8 +6,8 @@ import { DebugLog } from '../base/log.js'
 import { checkOptions, fields, plainOptions, type Rules, TIMER_MS_MAX, text, unchecked } from '../base/options.js'
 import { type Runtime, systemRuntime } from '../base/runtime.js'
 import { Keyring, resolveSwimConfig } from '../membership/index.js'
-import { createLog } from '../node/logging/create-log.js'
 import { warnOfFault } from '../node/logging/fault-warnings.js'
+import { NodeLog } from '../node/logging/node-log.js'
 import { createLosses } from '../node/losses.js'
 import { pollCertificates } from '../node/options/certificate-files.js'
 import { callTimeoutMsMinOf, rpcLimitsOf, timeoutMsMinOf } from '../node/options/debug-profile.js'
@@ -113,7 +113,8 @@ async function connect(given: ClientOptions, runtime: Runtime, env: Environment)
     throw invalidOption("createClient needs the address of a node: set 'seeds' or SHOAL_SEEDS, or set 'via'")
   resolveSwimConfig(options.profile ?? 'lan') // Throws for an unknown profile.
   const { clock } = runtime
-  const log = createLog(options, clock, (service) => cluster.countInstances(service))
+  const log =
+    options.logger && new NodeLog(options.logger, options, clock, (service) => cluster.countInstances(service))
   const report = (error: Error): void => (log === undefined ? warnOfFault(error) : log.handleFault(error))
   const common = {
     runtime,

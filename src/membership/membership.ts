@@ -20,7 +20,7 @@ import type { JoinFailure, JoinResult, MemberEvent, Notice, Question, Report } f
 import { isLive, type Member } from './core/member.js'
 import { Driver } from './driver.js'
 import { broadcastBytesMax } from './gossip/gossip.js'
-import type { KeyringControl } from './net/keyring.js'
+import type { Keyring } from './net/keyring.js'
 import type { StreamTransport } from './net/stream-transport.js'
 import type { UdpTransport } from './net/udp-transport.js'
 import { assertName, type MembershipOptions, type MembershipStats } from './options.js'
@@ -44,7 +44,7 @@ export class Membership {
    * The keys that encrypt gossip. To rotate a key in a running cluster, add the new key on every node, then make it the
    * primary key on every node, and then remove the old key from every node.
    */
-  readonly keyring: KeyringControl
+  readonly keyring: Keyring
   readonly #swim: Swim
   readonly #udp: UdpTransport
   readonly #streams: StreamTransport
