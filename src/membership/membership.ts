@@ -272,7 +272,7 @@ export class Membership {
   ping(name: string, options: PingOptions = {}): Promise<number> {
     if (this.#closed !== undefined) return Promise.reject(closedError(this.name))
     const timeoutMs = options.timeout ?? this.#config.probeTimeoutMs
-    return this.#pings.start(this.#driver, { member: name, timeoutMs })
+    return this.#pings.start(this.#driver, name, timeoutMs)
   }
 
   /**

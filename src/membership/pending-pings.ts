@@ -10,15 +10,11 @@ export interface PingOptions {
   readonly timeout?: number
 }
 
-interface PingRequest {
-  readonly member: string
-  readonly timeoutMs: number
-}
-
 interface PendingPing {
   readonly resolve: (rttMs: number) => void
   readonly reject: (error: ShoalError) => void
-  readonly request: PingRequest
+  readonly member: string
+  readonly timeoutMs: number
 }
 
 const checkTimeout = msAboveZero(3_600_000)
@@ -26,8 +22,7 @@ const checkTimeout = msAboveZero(3_600_000)
 export class PendingPings {
   readonly #waiting = new Map<number, PendingPing>()
 
-  start(driver: Driver, request: PingRequest): Promise<number> {
-    const { member, timeoutMs } = request
+  start(driver: Driver, member: string, timeoutMs: number): Promise<number> {
     const problem = checkTimeout(timeoutMs, 'timeout')
     if (problem !== undefined) return Promise.reject(invalidInput(problem))
     return new Promise((resolve, reject) => {
@@ -41,7 +36,7 @@ export class PendingPings {
           reject(
             new ShoalError('OVERLOADED', `cannot ping '${member}': too many pings are in progress, try again later`),
           )
-        else this.#waiting.set(id, { resolve, reject, request })
+        else this.#waiting.set(id, { resolve, reject, member, timeoutMs })
       })
     })
   }
@@ -50,7 +45,7 @@ export class PendingPings {
     const waiting = this.#waiting.get(id)
     this.#waiting.delete(id)
     if (waiting === undefined) return
-    const { member, timeoutMs } = waiting.request
+    const { member, timeoutMs } = waiting
     if (rttMs !== undefined) waiting.resolve(rttMs)
     else waiting.reject(new ShoalError('UNREACHABLE', `'${member}' did not answer a UDP ping within ${timeoutMs} ms`))
   }

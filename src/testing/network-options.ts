@@ -53,14 +53,7 @@ export interface TestClientOptions extends Omit<ClientOptions, 'seeds' | 'via'> 
   readonly via?: string | ShoalNode
 }
 
-export interface ResolvedNetworkOptions {
-  readonly seed: number
-  readonly latencyMs: number
-  readonly jitterMs: number
-  readonly loss: number
-  readonly time: 'virtual' | 'real'
-  readonly cluster: string
-}
+export type ResolvedNetworkOptions = Required<Omit<TestNetworkOptions, 'defaults'>>
 
 export interface TimeLimit {
   /** The time limit, in ms of network time. Default 60,000. */
