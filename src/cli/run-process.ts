@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events'
 import { styleText } from 'node:util'
 import { systemClock } from '../base/clock.js'
+import { isShoalError } from '../base/errors.js'
 import { messageOf } from '../base/names.js'
 import { DUPLICATE_SIGNAL_MS } from '../node/shutdown/process-shutdown.js'
 import { CliError, EXIT_CODES } from './cli-error.js'
@@ -54,17 +55,17 @@ export async function runProcess(words: readonly string[]): Promise<void> {
   await runCommand(words, process.env, screen).catch((error: unknown) => {
     const lines = error instanceof CliError ? error.message.split('\n') : [messageOf(error, String(error))]
     if (signalledAt === undefined) for (const line of lines) screen.note(line)
+    // The library throws INVALID_OPTION for a malformed key or name, which is a usage error here.
     process.exitCode =
-      error instanceof CliError ? error.exitCode : isInvalidOption(error) ? EXIT_CODES.usage : EXIT_CODES.failed
+      error instanceof CliError
+        ? error.exitCode
+        : isShoalError(error, 'INVALID_OPTION')
+          ? EXIT_CODES.usage
+          : EXIT_CODES.failed
   })
   // The script of a load test may have left a handle open, such as a database connection.
   if (words.some((word) => /^--script(=|$)/.test(word))) {
     for (const stream of [stdout, stderr]) await new Promise((resolve) => stream.write('', resolve))
     process.exit()
   }
-}
-
-/** The library throws INVALID_OPTION for a malformed key or name, which is a usage error here. */
-function isInvalidOption(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'INVALID_OPTION'
 }

@@ -4,7 +4,8 @@
  */
 import { type HostPort, ipToBytes, tryParseHostPort } from '../../base/address.js'
 import { utf8Encode } from '../../base/bytes.js'
-import type { Member } from '../core/member.js'
+import { tryOrUndefined } from '../../base/errors.js'
+import { isLive, type Member } from '../core/member.js'
 
 interface SnapshotMember {
   readonly name: string
@@ -26,7 +27,7 @@ const FRAME_BYTES = 128
 /** The live members except `self`, sorted by name, so that the same members give the same text. */
 export function membersToKeep(members: readonly Member[], self: string): SnapshotMember[] {
   return members
-    .filter(({ name, state }) => name !== self && (state === 'alive' || state === 'suspect'))
+    .filter((member) => member.name !== self && isLive(member))
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .slice(0, SNAPSHOT_MEMBERS_MAX)
     .map(({ name, address }) => ({ name, address }))
@@ -49,9 +50,8 @@ export function encodeSnapshot(cluster: string, members: readonly SnapshotMember
 /** The addresses in a snapshot of this cluster. Invalid members are skipped. */
 export function parseSnapshot(text: string, cluster: string): ParsedSnapshot {
   if (text.length > SNAPSHOT_BYTES_MAX) return { ok: false, reason: `it is larger than ${SNAPSHOT_BYTES_MAX} bytes` }
-  const root = parseJson(text)
-  if (root === undefined || !Array.isArray(root['members']))
-    return { ok: false, reason: 'it is not a complete snapshot' }
+  const root: Record<string, unknown> = tryOrUndefined(() => JSON.parse(text)) ?? {}
+  if (!Array.isArray(root['members'])) return { ok: false, reason: 'it is not a complete snapshot' }
   if (root['shoalSnapshot'] !== VERSION) return { ok: false, reason: `its version is not ${VERSION}` }
   if (root['cluster'] !== cluster) {
     return { ok: false, reason: `it belongs to cluster ${String(JSON.stringify(root['cluster'])).slice(0, 300)}` }
@@ -64,13 +64,4 @@ export function parseSnapshot(text: string, cluster: string): ParsedSnapshot {
       addresses.set(String(address), parsed)
   }
   return { ok: true, addresses: [...addresses.values()] }
-}
-
-function parseJson(text: string): Record<string, unknown> | undefined {
-  try {
-    const root: unknown = JSON.parse(text)
-    return typeof root === 'object' && root !== null ? (root as Record<string, unknown>) : undefined
-  } catch {
-    return undefined // The file is not JSON, so it is not a snapshot.
-  }
 }
