@@ -5,6 +5,7 @@ import { keyOf } from '../../src/cli/arguments.js'
 import { withEnvFiles } from '../../src/cli/env-file.js'
 import { resolveSettings, type Settings } from '../../src/cli/settings.js'
 import { type OverloadOptions, parseOverloadOptions } from '../overload/grid.js'
+import { GATEWAY_HELP, parseGatewayRows } from './gateway-rows.js'
 import { MASS_START_HELP, type MassStartOptions, parseMassStartOptions } from './mass-start-options.js'
 import { PEER_HELP, type PeerOptions, parsePeerOptions } from './peer-options.js'
 
@@ -30,6 +31,8 @@ export interface BenchOptions {
   /** Whether a missed target fails the run. */
   readonly check: boolean
   readonly jobs: number
+  /** The names of the rows that the `gateway` suite measures. */
+  readonly gatewayRows: readonly string[]
   readonly overload: OverloadOptions
   readonly peers: PeerOptions
   readonly massStart: MassStartOptions
@@ -105,6 +108,7 @@ Options of one suite:
   --instances N,N    overload: numbers of instances (default 1,3; --quick 1)
   --callers-from D   overload: the callers use the built checkout in directory D, to measure mixed versions
   --instances-from D overload: the instances use the built checkout in directory D
+${GATEWAY_HELP}
 ${MASS_START_HELP}
 ${PEER_HELP}
 
@@ -141,6 +145,7 @@ export function parseCommandLine(
       pairs: { type: 'string' },
       'handicap-us': { type: 'string' },
       jobs: { type: 'string' },
+      requests: { type: 'string' },
       system: { type: 'string' },
       handler: { type: 'string' },
       load: { type: 'string' },
@@ -213,6 +218,7 @@ export function parseCommandLine(
     patient: values.patient,
     check: values.check,
     jobs: integer('jobs', values.jobs, availableParallelism()),
+    gatewayRows: parseGatewayRows(values.requests),
     overload: parseOverloadOptions(values, quick),
     peers: parsePeerOptions(values),
     massStart: parseMassStartOptions(values),

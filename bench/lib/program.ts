@@ -4,6 +4,7 @@ export type ProgramName =
   | 'worker'
   | 'sim-worker'
   | 'gateway-worker'
+  | 'gateway-routes-worker'
   | 'overload-worker'
   | 'socket-io-worker'
   | 'nestjs-worker'

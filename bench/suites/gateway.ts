@@ -1,109 +1,158 @@
 /**
- * The `gateway` suite. It compares the CPU time per request of `gateway.listener` with that of a plain
- * `node:http` handler that makes the same call. Both run in one process and alternate in short turns, so that other
- * load on the machine affects them equally.
+ * The `gateway` suite. It measures the server's CPU time per request in two comparisons. The gateway with a local
+ * provider runs beside Fastify, each in its own process. The gateway with a remote provider runs beside a plain
+ * `node:http` handler that makes the same call, both in one process. The two sides alternate in short turns, so that
+ * other load on the machine affects them equally.
  */
 
-import { connect } from 'node:net'
 import type { ManagedProcess } from '../../harness/process.js'
-import type { GatewayRequests, Ports } from '../gateway-worker.js'
-import { pairsOf } from '../lib/options.js'
+import type { RoutesRequests } from '../gateway-routes-worker.js'
+import type { GatewayRequests } from '../gateway-worker.js'
+import { FASTIFY_ROWS, type FastifyRow } from '../lib/gateway-rows.js'
+import { getRequest, type HttpLoad, jsonRequest, sendLoad } from '../lib/http-load.js'
+import { type BenchOptions, pairsOf } from '../lib/options.js'
+import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
 
-const HEAD = 'HTTP/1.1\r\nhost: shop.test\r\nuser-agent: bench\r\naccept: */*\r\nauthorization: ada\r\n'
-const BODY = JSON.stringify({ item: 'tea', count: 2, tags: ['green', 'loose'] })
-const GET = `GET /orders/42 ${HEAD}\r\n`
-const POST = `POST /orders ${HEAD}content-type: application/json\r\ncontent-length: ${BODY.length}\r\n\r\n${BODY}`
-const CASES = [
-  { row: 'GET', request: GET, gateway: 'open' },
-  { row: 'POST', request: POST, gateway: 'open' },
-  { row: 'GET with the option headers', request: GET, gateway: 'guarded' },
-] as const
 const CONNECTIONS = 32
-const REQUESTS_EACH = 100
-const TURNS = 6
-const ANSWER_MS = 30_000
+const SMALL = { ending: '"loose"]}', connections: CONNECTIONS, requestsEach: 100 }
+const GET = { ...SMALL, request: getRequest('/orders/42') }
+const POST = { ...SMALL, request: jsonRequest('/orders', { item: 'tea', count: 2, tags: ['green', 'loose'] }) }
+const REMOTE_CASES = [
+  { row: 'GET', load: GET, gateway: 'open' },
+  { row: 'POST', load: POST, gateway: 'open' },
+  { row: 'GET with the option headers', load: GET, gateway: 'guarded' },
+] as const
+const TURNS = { remote: 6, fastify: 4 }
+/** The threads of the JIT compiler count as CPU time too, so each row first runs this many turns unmeasured. */
+const WARM_UP_TURNS = 12
+
+/** One side of a comparison. */
+interface Side {
+  readonly port: number
+  readonly process: Pick<ManagedProcess<Pick<GatewayRequests, 'cpuUsage'>>, 'request'>
+}
 
 export const gatewaySuite: Suite = {
   name: 'gateway',
-  description: 'shoal/http: CPU time per request, compared with a plain node:http handler',
+  description: 'shoal/http: CPU time per request, compared with Fastify and with a plain node:http handler',
   plan: (options) => {
     const { pairs, rounds } = pairsOf(options)
-    return { steps: pairs * CASES.length * rounds, seconds: pairs * (15 + 8 * rounds) }
+    const rows = fastifyRowsOf(options).length
+    const remote = Number(options.gatewayRows.includes('remote'))
+    return {
+      steps: pairs * (rows + remote * REMOTE_CASES.length) * rounds,
+      seconds: pairs * (rows * (4 + rounds) + remote * (15 + 8 * rounds)),
+    }
   },
   run: async (bench) => {
     const { pairs, rounds } = pairsOf(bench.options)
-    for (let pair = 0; pair < pairs; pair++) await measurePair(bench, rounds)
+    const ratios = new Map(fastifyRowsOf(bench.options).map((row) => [row, [] as number[]]))
+    for (let pair = 0; pair < pairs; pair++) {
+      if (ratios.size > 0) await compareWithFastify(bench, rounds, ratios)
+      if (bench.options.gatewayRows.includes('remote')) await compareWithPlainHandler(bench, rounds)
+    }
+    if (bench.options.quick) bench.note('With --quick, the warm-up is too short, so --check skips the targets.')
+    else for (const missed of missedTargets(ratios)) bench.missTarget(missed)
   },
 }
 
-async function measurePair(bench: Bench, rounds: number): Promise<void> {
+function fastifyRowsOf({ gatewayRows }: BenchOptions): FastifyRow[] {
+  return FASTIFY_ROWS.filter(({ name }) => gatewayRows.includes(name))
+}
+
+/** Describes each row whose median ratio is above its target. */
+export function missedTargets(ratios: ReadonlyMap<FastifyRow, readonly number[]>): string[] {
+  return [...ratios].flatMap(([{ title, ratioMax }, values]) => {
+    const { median } = summarize(values)
+    return median > ratioMax
+      ? `${title}: the ratio to Fastify is ${median.toFixed(2)} (target: at most ${ratioMax})`
+      : []
+  })
+}
+
+/** Starts new processes for both servers, and adds the ratio of each round to `ratios`. */
+async function compareWithFastify(bench: Bench, rounds: number, ratios: Map<FastifyRow, number[]>): Promise<void> {
+  const file = await bench.program('gateway-routes-worker')
+  const fastify = bench.owner.fork<RoutesRequests>(file, { name: 'Fastify' })
+  const gateway = bench.owner.fork<RoutesRequests>(file, { name: 'gateway' })
+  try {
+    const sides = [
+      { process: fastify, port: await fastify.request('start', 'Fastify') },
+      { process: gateway, port: await gateway.request('start', 'gateway') },
+    ] as const
+    const rows = [...ratios].map(([{ title, load }, values]) => ({ title, load: load(), values }))
+    for (const { load } of rows) await compare(sides, load, bench.options.quick ? 1 : WARM_UP_TURNS)
+    for (let round = 0; round < rounds; round++) {
+      for (const { title, load, values } of rows) {
+        bench.step(title)
+        const times = await compare(sides, load, bench.options.quick ? 1 : TURNS.fastify)
+        const table = 'CPU time of the gateway with a local provider, and of Fastify'
+        values.push(record(bench, { table, row: title }, 'Fastify', times))
+      }
+    }
+  } finally {
+    await Promise.all([fastify.kill(), gateway.kill()])
+  }
+}
+
+async function compareWithPlainHandler(bench: Bench, rounds: number): Promise<void> {
   const file = await bench.program('gateway-worker')
   const provider = bench.owner.fork<GatewayRequests>(file, { name: 'provider' })
-  const gateway = bench.owner.fork<GatewayRequests>(file, {
+  const process = bench.owner.fork<GatewayRequests>(file, {
     name: 'gateway',
     args: [await provider.request('startProvider')],
   })
   try {
-    const ports = await gateway.request('startGateway')
-    // Warms up with two passes over all cases, because the threads of the JIT compiler count as CPU time too.
-    for (const { request, gateway: kind } of [...CASES, ...CASES]) await compare(gateway, ports[kind], request)
+    const ports = await process.request('startGateway')
+    const cases = REMOTE_CASES.map(({ row, load, gateway }) => {
+      const [plain, listener] = ports[gateway]
+      const sides = [
+        { process, port: plain },
+        { process, port: listener },
+      ] as const
+      return { row, load, sides }
+    })
+    for (const { sides, load } of cases) await compare(sides, load, WARM_UP_TURNS)
     for (let round = 0; round < rounds; round++) {
-      for (const { row, request, gateway: kind } of CASES) {
+      for (const { row, load, sides } of cases) {
         bench.step(row)
-        const [byHand, listener] = await compare(gateway, ports[kind], request)
-        const key = {
-          table: `Processor time of the gateway, ${CONNECTIONS} connections`,
-          row,
-          better: 'lower',
-        } as const
-        bench.record({ ...key, column: 'node:http', unit: 'us', value: byHand })
-        bench.record({ ...key, column: 'gateway.listener', unit: 'us', value: listener })
-        bench.record({ ...key, column: 'ratio', unit: '', value: listener / byHand })
+        const table = `Processor time of the gateway, ${CONNECTIONS} connections`
+        record(bench, { table, row }, 'node:http', await compare(sides, load, TURNS.remote))
       }
     }
   } finally {
-    await Promise.all([gateway.kill(), provider.kill()])
+    await Promise.all([process.kill(), provider.kill()])
   }
 }
 
-/** Returns the gateway's CPU time per request in microseconds, for each of the two ports. */
-async function compare(
-  gateway: ManagedProcess<GatewayRequests>,
-  ports: Ports['open'],
-  request: string,
-): Promise<[number, number]> {
-  const usedUs = async (): Promise<number> => {
-    const { user, system } = await gateway.request('cpuUsage')
+/** Records both times and their ratio, and returns the ratio. */
+function record(
+  bench: Bench,
+  cell: { readonly table: string; readonly row: string },
+  baseline: string,
+  [baselineUs, gatewayUs]: readonly [number, number],
+): number {
+  const key = { ...cell, better: 'lower' } as const
+  bench.record({ ...key, column: baseline, unit: 'us', value: baselineUs })
+  bench.record({ ...key, column: 'gateway.listener', unit: 'us', value: gatewayUs })
+  bench.record({ ...key, column: 'ratio', unit: '', value: gatewayUs / baselineUs })
+  return gatewayUs / baselineUs
+}
+
+/** Returns the CPU time per request of each side, in microseconds. */
+async function compare(sides: readonly [Side, Side], load: HttpLoad, turns: number): Promise<[number, number]> {
+  const usedUs = async ({ process }: Side): Promise<number> => {
+    const { user, system } = await process.request('cpuUsage')
     return user + system
   }
   const sums: [number, number] = [0, 0]
-  for (let turn = 0; turn < TURNS; turn++) {
-    for (const side of turn % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
-      const before = await usedUs()
-      await Promise.all(Array.from({ length: CONNECTIONS }, () => sendRequests(ports[side], request)))
-      sums[side] += ((await usedUs()) - before) / (TURNS * CONNECTIONS * REQUESTS_EACH)
+  for (let turn = 0; turn < turns; turn++) {
+    for (const at of turn % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
+      const before = await usedUs(sides[at])
+      await sendLoad(sides[at].port, load)
+      sums[at] += ((await usedUs(sides[at])) - before) / (turns * load.connections * load.requestsEach)
     }
   }
   return sums
-}
-
-/** Sends requests one after another on one connection. Each response is small enough to arrive in one chunk. */
-function sendRequests(port: number, request: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let left = REQUESTS_EACH
-    const socket = connect({ port, host: '127.0.0.1', noDelay: true, timeout: ANSWER_MS })
-    socket
-      .on('error', reject)
-      .on('close', () => (left === 0 ? resolve() : reject(new Error('a connection was closed'))))
-    socket.on('timeout', () => socket.destroy())
-    socket.on('data', (chunk: Buffer) => {
-      const text = chunk.toString('latin1')
-      if (!text.startsWith('HTTP/1.1 200') || !text.endsWith('"loose"]}'))
-        socket.destroy(new Error(`wrong answer: ${text}`))
-      else if (--left > 0) socket.write(request)
-      else socket.end()
-    })
-    socket.write(request)
-  })
 }
