@@ -41,7 +41,7 @@ export function datesLoad(count: number): HttpLoad {
 
 export function streamLoad(items: number): HttpLoad {
   const ending = `"count":${items - 1},"price":4.5}\n\r\n0\r\n\r\n`
-  return { request: getRequest(`/lines/${items}`), ending, connections: 32, requestsEach: 25 }
+  return { request: getRequest(`/lines/${items}`), ending, connections: 32, requestsEach: 40 }
 }
 
 export function postLoad(lineCount: number): HttpLoad {
@@ -52,7 +52,7 @@ export function postLoad(lineCount: number): HttpLoad {
 }
 
 export function getLoad(): HttpLoad {
-  return { request: getRequest('/orders/42'), ending: '"id":42}', connections: 32, requestsEach: 80 }
+  return { request: getRequest('/orders/42'), ending: '"id":42}', connections: 32, requestsEach: 60 }
 }
 
 export function uploadLoad(bytes: number): HttpLoad {

@@ -23,9 +23,9 @@ const REMOTE_CASES = [
   { row: 'POST', load: POST, gateway: 'open' },
   { row: 'GET with the option headers', load: GET, gateway: 'guarded' },
 ] as const
-const TURNS = { remote: 6, fastify: 4 }
+const TURNS = { remote: 6, fastify: 2 }
 /** The threads of the JIT compiler count as CPU time too, so each row first runs this many turns unmeasured. */
-const WARM_UP_TURNS = 12
+const WARM_UP_TURNS = 16
 
 /** One side of a comparison. */
 interface Side {

@@ -98,5 +98,5 @@ export const RELEASE_ONLY: string[] = [
   // Wine, Deno and Bun are large installations for two files.
   'test/process/package/{runtimes,wine}.full.test.ts',
   // Only a release uses these benchmark tools.
-  'bench/test/{compare,growth,keyed,overload,peer-suite,regressions,unique-documents,viewers}.full.test.ts',
+  'bench/test/{compare,gateway,growth,keyed,overload,peer-suite,regressions,unique-documents,viewers}.full.test.ts',
 ]
