@@ -1,10 +1,10 @@
 /** Describes the responses of a route for the OpenAPI document: every status, with the media types that it can have. */
-import { STATUS_CODES } from 'node:http'
+
 import { runSchemaSync } from '../../base/run-schema.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { branchesOf, type JsonSchema, NATIVE, typesOf } from '../json-schema.js'
 import { EVENTS } from '../responses/event-source.js'
-import { PROBLEM_TYPE } from '../responses/problem.js'
+import { PROBLEM_TYPE, statusTextOf } from '../responses/problem.js'
 import { BYTES, hasBody } from '../responses/replies.js'
 import { LINES } from '../responses/stream-replies.js'
 import type { Route } from '../routes.js'
@@ -83,7 +83,7 @@ function successesOf(route: Route, schema: JsonSchema): Record<string, ResponseO
   const presence = presenceOf(route, schema)
   const descriptions = defaultStatusesOf(route, presence)
   for (const status of statuses)
-    descriptions[status] ??= `${STATUS_CODES[status] ?? 'The result'}.${hasBody(status) ? NOTES[presence] : ''}`
+    descriptions[status] ??= `${statusTextOf(status) ?? 'The result'}.${hasBody(status) ? NOTES[presence] : ''}`
   if (verb === 'GET' && 200 in descriptions) descriptions[304] = 'The cached copy of the client is still current.'
   if (verb === 'GET' && definition.kind === 'stream') descriptions[204] ??= 'The event stream has already finished.'
   const responseOf = (status: number, description: string): ResponseObject => {

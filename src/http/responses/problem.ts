@@ -2,11 +2,12 @@
  * Error responses in the format of RFC 9457 (problem details). The error messages of failed calls contain node names
  * and addresses, so they are not sent to the client.
  */
-import { STATUS_CODES } from 'node:http'
+
 import { systemClock } from '../../base/clock.js'
 import { type CallErrorCode, type Executed, isRpcError, type RemoteFailure, type RpcError } from '../../base/errors.js'
 import { errorSchemaOf, listedFields } from '../../base/listed-fields.js'
 import { HANDLER_THREW } from '../../base/message-phrases.js'
+import { builtinModule } from '../../base/platform.js'
 import { within } from '../../base/promises.js'
 import type { Route } from '../routes.js'
 import { toJson } from '../values.js'
@@ -49,7 +50,7 @@ export class Problem extends Error {
     this.status = status
     this.code = code
     this.detail = members.detail
-    this.json = toJson({ title: STATUS_CODES[status] ?? code, status, code, executed: 'no', ...members })
+    this.json = toJson({ title: statusTextOf(status) ?? code, status, code, executed: 'no', ...members })
     if (status === 503) this.headers['retry-after'] = '1'
     if (status === 401) this.headers['www-authenticate'] = 'Bearer'
   }
@@ -97,7 +98,7 @@ export function isListed(error: unknown, { errors = {} }: Route): boolean {
  */
 function detailOf(code: string, message: string, status: number): string {
   if (message !== code && message !== '' && !message.startsWith(HANDLER_THREW)) return message
-  if (!/\p{L}/u.test(code)) return STATUS_CODES[status] ?? code
+  if (!/\p{L}/u.test(code)) return statusTextOf(status) ?? code
   const words = code
     .replace(/(\p{Ll})(\p{Lu})/gu, '$1 $2')
     .replace(/[_.-]+/g, ' ')
@@ -143,4 +144,9 @@ function statusOf(error: RpcError, route: Route, caller: string): number {
  */
 function reasonFromMessage({ message }: RpcError, caller: string): string | undefined {
   return message.split(` to '${caller}': `)[1]
+}
+
+/** An `import` of `node:http` would also load the WebSocket client of Node.js, which takes longer than all of the gateway. */
+export function statusTextOf(status: number): string | undefined {
+  return builtinModule('node:http').STATUS_CODES[status]
 }
