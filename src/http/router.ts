@@ -1,11 +1,11 @@
 /** Finds the route of a request, and answers the requests that make no call. */
-import { groupBy } from '../base/group-by.js'
 import { type Inbound, ORIGIN, type RequestHandler } from './adapters/inbound.js'
 import type { ServedRoute } from './provider-check.js'
 import { Problem } from './responses/problem.js'
 import { failure, type Reply } from './responses/replies.js'
 import type { RouteCaller } from './route-caller.js'
-import { matches, type RoutePath, segmentsOf } from './routes.js'
+import { RouteTree } from './route-tree.js'
+import { type RoutePath, segmentsOf } from './routes.js'
 
 export const OPENAPI_PATH = '/openapi.json'
 export const OPENAPI_ROUTE: RoutePath = { verb: 'GET', segments: segmentsOf(OPENAPI_PATH) }
@@ -24,24 +24,30 @@ export function createRouter(
   options: RouterOptions,
 ): RequestHandler {
   const { prefix, document } = options
-  const byLength = groupBy(routes, ({ segments }) => segments.length)
+  const tree = new RouteTree(routes)
+  let json: string | undefined
+  // Only `servers` depends on the request, so it is appended to the text of the rest.
+  const documentAt = (base: string): string => {
+    json ??= JSON.stringify(document).slice(0, -1)
+    return `${json},"servers":${JSON.stringify([{ url: base + prefix || '/' }])}}`
+  }
   return (request, mayPass, isRoutedTo) => {
     const isAgreed = (route: RoutePath): boolean => isRoutedTo?.(route, `${prefix}/${route.segments.join('/')}`) ?? true
     const { url, path, search } = targetOf(request, prefix)
     if (document !== undefined && path === OPENAPI_PATH && isAgreed(OPENAPI_ROUTE))
-      return Promise.resolve(unrouted(request, url, ['GET'], options))
+      return Promise.resolve(unrouted(request, url, ['GET'], documentAt))
     const segments = path[0] === '/' ? segmentsOf(path) : []
     const verb = request.method === 'HEAD' ? 'GET' : request.method
-    const candidates = byLength.get(segments.length) ?? []
-    const route = candidates.find((one) => one.verb === verb && matches(one, segments))
+    const candidates = tree.find(segments)
+    const route = candidates.find((one) => one.verb === verb)
     const isRefused = route !== undefined && !isAgreed(route)
     if (route !== undefined && !isRefused && url.length <= URL_LENGTH_MAX) {
       if (path !== '/' && path.endsWith('/')) return Promise.resolve(withoutTrailingSlash(segments, search))
       return call(request, route, segments, search.slice(1))
     }
-    const others = isRefused ? [] : candidates.filter((one) => matches(one, segments) && isAgreed(one))
+    const others = isRefused ? [] : candidates.filter(isAgreed)
     const verbs = others.map((one) => one.verb)
-    return verbs.length === 0 && mayPass ? undefined : Promise.resolve(unrouted(request, url, verbs, options))
+    return verbs.length === 0 && mayPass ? undefined : Promise.resolve(unrouted(request, url, verbs, documentAt))
   }
 }
 
@@ -68,7 +74,7 @@ function unrouted(
   { method, base }: Inbound,
   url: string,
   verbs: readonly string[],
-  { prefix, document }: RouterOptions,
+  documentAt: (base: string) => string,
 ): Reply {
   const detail = `the URL must not be longer than ${URL_LENGTH_MAX} characters`
   if (url.length > URL_LENGTH_MAX) return failure(new Problem(414, 'TOO_LARGE', { detail }))
@@ -76,6 +82,5 @@ function unrouted(
   const all = [...new Set([...verbs, ...(verbs.includes('GET') ? ['HEAD'] : []), 'OPTIONS'])].sort()
   if (method === 'OPTIONS') return { status: 204, headers: { allow: all.join(', ') } }
   if (!all.includes(method)) return failure(new Problem(405, 'METHOD_NOT_ALLOWED'), { allow: all.join(', ') })
-  const body = JSON.stringify({ ...document, servers: [{ url: base + prefix || '/' }] })
-  return { status: 200, headers: { 'content-type': 'application/json' }, body }
+  return { status: 200, headers: { 'content-type': 'application/json' }, body: documentAt(base) }
 }

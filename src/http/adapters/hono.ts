@@ -3,7 +3,8 @@
  * middleware has read and the headers that middleware has set. Hono is not a dependency.
  */
 import { Readable } from 'node:stream'
-import { matches, type RoutePath } from '../routes.js'
+import { RouteTree } from '../route-tree.js'
+import { type RoutePath, rankOf } from '../routes.js'
 import { inboundOfRequest, type NodeBindings, responseOf } from './fetch.js'
 import type { Inbound, RequestHandler, RouterCheck } from './inbound.js'
 import { withKeptBody } from './kept-body.js'
@@ -35,15 +36,15 @@ interface HonoContext {
 
 const FIX = 'call c.req.arrayBuffer() before any other body method in the middleware'
 
-/** `routes` are in the order of their precedence. */
 export function honoHandlerOf(handle: RequestHandler, routes: readonly RoutePath[]): HonoHandler {
+  const tree = new RouteTree(routes)
   return async (given, next) => {
     const context = given as HonoContext
     const request = context.req.raw
     const plain = inboundOfRequest(request, context, context.env)
     // If the middleware's read has failed, the gateway reports that the body is gone.
     const inbound = request.bodyUsed ? await withCachedBody(plain, context).catch(() => plain) : plain
-    const reply = await handle(inbound, next !== undefined, honoCheckOf(context, routes))
+    const reply = await handle(inbound, next !== undefined, honoCheckOf(context, tree))
     if (reply === undefined) return void (await next?.())
     // Hono drops the headers that middleware has set, or the cookies of the reply, unless both are set on the context.
     const { status, headers, body } = responseOf(reply, request, context.env)
@@ -54,16 +55,15 @@ export function honoHandlerOf(handle: RequestHandler, routes: readonly RoutePath
 }
 
 /** Refuses a path with a trailing slash, and a path that belongs to another route once Hono has decoded it. */
-function honoCheckOf({ req }: HonoContext, routes: readonly RoutePath[]): RouterCheck {
+function honoCheckOf({ req }: HonoContext, tree: RouteTree<RoutePath>): RouterCheck {
   return (route) => {
     const { raw, path = '/' } = req
     // With the option `getPath`, the root path can follow a host name.
     if (path.endsWith('/') && new URL(raw.url).pathname !== '/') return false
     if (!raw.url.includes('%')) return true
     const decoded = path.split('/').slice(-route.segments.length)
-    const isRival = (one: RoutePath): boolean =>
-      one.verb === route.verb && one.segments.length === decoded.length && matches(one, decoded)
-    return !routes.slice(0, routes.indexOf(route)).some(isRival)
+    const first = tree.find(decoded).find(({ verb }) => verb === route.verb)
+    return first === undefined || first === route || rankOf(first) > rankOf(route)
   }
 }
 
