@@ -7,7 +7,8 @@ export const MULTIPART_TYPE: RegExp = /^multipart\//i
 const NUMBER = /^-?(\d+(\.\d+)?|\.\d+)(e[+-]?\d+)?$/i
 const BIGINT = /^-?\d{1,1000}$/
 /** A time must include its zone, because `Date` would otherwise use the time zone of this machine. */
-const DATE = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/i
+const DATE = /^\d{4}-\d\d-\d\d(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d))?$/i
+const MONTH_DAYS = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
 const BASE64 = /^[\w+/-]*={0,2}$/
 /** A chain of `toJSON()` results that is longer than this counts as endless. */
 const TO_JSON_CALLS_MAX = 8
@@ -41,11 +42,44 @@ export function parseJsonScalar(type: string, value: unknown): unknown {
 function parseNative(type: string, text: string): unknown {
   if (type === 'bigint') return BIGINT.test(text) ? BigInt(text) : undefined
   if (type === 'bytes') return BASE64.test(text) ? Buffer.from(text, 'base64') : undefined
-  const date = type === 'date' && DATE.test(text) ? new Date(text) : undefined
-  if (date === undefined || Number.isNaN(date.getTime())) return undefined
+  if (type !== 'date' || !DATE.test(text)) return undefined
+  const time = tryTimeOf(text)
+  if (time !== undefined) return new Date(time)
+  const date = new Date(text)
+  if (Number.isNaN(date.getTime())) return undefined
   // `Date` moves a day such as 31 February into the next month.
   const day = Number(text.slice(8, 10))
   return day <= 28 || new Date(text.slice(0, 10)).getUTCDate() === day ? date : undefined
+}
+
+/**
+ * Computes the time of a text that matches `DATE`, several times faster than `Date` parses it. Returns `undefined` for a
+ * text that may be invalid, such as 29 February, or that is unusual.
+ */
+function tryTimeOf(text: string): number | undefined {
+  const hasOffset = text.length > 16 && text[text.length - 3] === ':'
+  const zoneAt = text.length - (hasOffset ? 6 : 1)
+  const [year, month, day] = [digitsAt(text, 0, 4), digitsAt(text, 5, 2), digitsAt(text, 8, 2)]
+  if (year < 100 || day < 1 || day > (MONTH_DAYS[month - 1] ?? 0) || zoneAt > 29) return undefined
+  const midnight = Date.UTC(year, month - 1, day)
+  if (text.length === 10) return midnight
+  const offset = hasOffset ? minutesAt(text, zoneAt + 1) * (text[zoneAt] === '-' ? -1 : 1) : 0
+  const seconds = digitsAt(text, 17, 2, zoneAt)
+  const time = midnight + (minutesAt(text, 11) - offset) * 60_000 + seconds * 1_000 + digitsAt(text, 20, 3, zoneAt)
+  return seconds > 59 || Number.isNaN(time) ? undefined : time
+}
+
+/** Reads a time such as `23:59` as minutes. Returns `NaN` if it is out of range. */
+function minutesAt(text: string, at: number): number {
+  const [hours, minutes] = [digitsAt(text, at, 2), digitsAt(text, at + 3, 2)]
+  return hours < 24 && minutes < 60 ? hours * 60 + minutes : Number.NaN
+}
+
+/** Reads a number of `count` digits. The positions from `end` on count as zeros. */
+function digitsAt(text: string, start: number, count: number, end = text.length): number {
+  let value = 0
+  for (let at = start; at < start + count; at++) value = 10 * value + (at < end ? text.charCodeAt(at) - 0x30 : 0)
+  return value
 }
 
 /**

@@ -95,10 +95,28 @@ export class Converter {
   }
 
   #fit(shape: Shape, given: unknown, memo: Memo): Fit {
-    const isFinal = !(given instanceof Param) && !this.#hasNatives && memo === undefined
-    if (isFinal || shape.length === 0) return fitOf(untyped(given))
+    if (!(given instanceof Param) && memo === undefined)
+      return fitOf(this.#hasNatives ? this.#convertJson(shape, given) : given)
+    if (shape.length === 0) return fitOf(untyped(given))
     if (given instanceof Param && given.values.some(isJsonPart)) return this.#fitJsonParts(shape, given, memo)
     return this.#fitBranches(shape, given, memo)
+  }
+
+  /** Outside a union, nothing is chosen or refused for a JSON value, so only its unions need fits. */
+  #convertJson(shape: Shape, given: unknown): unknown {
+    const branch = shape[0]
+    if (branch === undefined || given === null) return given
+    if (shape.length === 1) {
+      if (typeof given !== 'object') return parseJsonScalar(branch.type, given) ?? given
+      if (branch.type === 'array' && Array.isArray(given))
+        return given.map((item, at) => this.#convertJson(branch.item(at), item))
+      if (branch.type === 'object' && isFields(given)) {
+        const fields: Record<string, unknown> = {}
+        for (const key of Object.keys(given)) fields[key] = this.#convertJson(branch.member(key) ?? [], given[key])
+        return fields
+      }
+    }
+    return this.#fitBranches(shape, given, undefined).value
   }
 
   /** A part that is declared as JSON is parsed, unless its field takes the file or the text itself. */

@@ -68,6 +68,8 @@ export class Branch {
 
   /** Returns the shape of an object's member, or `undefined` if the schema says nothing about that key. */
   member(key: string): Shape | undefined {
+    const known = this.#inner.get(key)
+    if (known !== undefined) return known
     if (this.fields.has(key))
       return this.#cached(key, ({ properties = {} }) => Object.hasOwn(properties, key) && properties[key])
     const matching = this.#keyPatterns.filter(([pattern]) => pattern?.test(key)).map(([, schema]) => schema)
