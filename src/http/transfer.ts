@@ -5,6 +5,8 @@
  * A call's deadline cannot be extended, so a transfer with an idle timeout is sent with the longest possible deadline,
  * and the gateway cancels the call when the transfer stalls. This needs no support from the provider.
  */
+import { nextTick } from 'node:process'
+import { LightSignal } from '../base/light-signal.js'
 import { TIMER_MS_MAX } from '../base/options.js'
 import type { NodeClock, ShoalNode } from '../index.js'
 import type { CallCbOptions, StreamCbOptions } from '../rpc/index.js'
@@ -35,9 +37,11 @@ export class Transfer {
   readonly options: StreamCbOptions
   readonly #clock: NodeClock
   readonly #client: AbortSignal | undefined
-  readonly #call = new AbortController()
-  readonly #response = new AbortController()
-  readonly #closed = new AbortController()
+  readonly #call = new LightSignal()
+  readonly #response = new LightSignal()
+  readonly #closed = new LightSignal()
+  /** Timers start only after the current tick, within which a short stream of a local handler ends. */
+  readonly #tickEnded = new Promise<void>((resolve) => nextTick(resolve))
   readonly #hasIdleTimeout: boolean
   /** The time from which the limit counts: the latest progress, or the start if the limit is for the whole transfer. */
   #countedFrom: number
@@ -49,13 +53,13 @@ export class Transfer {
     const itemTimeout = kind === 'stream' ? definition.itemTimeout : undefined
     this.#clock = clock
     this.#client = options.signal
-    if (memory !== undefined) this.#closed.signal.addEventListener('abort', () => memory.release())
+    if (memory !== undefined) this.#closed.addEventListener('abort', () => memory.release())
     this.#hasIdleTimeout = timeout === undefined
     this.#countedFrom = clock.now()
     this.args = isUpload ? [args[0], this.#tracked(args[1] as AsyncIterable<Uint8Array>)] : args
     this.options = {
       ...options,
-      signal: this.#call.signal,
+      signal: this.#call.asAbortSignal(),
       timeout: timeout ?? TIMER_MS_MAX,
       // Unlike a cancellation, an item timeout counts against the instance in the circuit breaker. It does not suit an
       // upload, which can be moving while there is no item.
@@ -68,7 +72,7 @@ export class Transfer {
 
   /** Aborted if the response is still open after the limit, because the client does not read it. */
   get expired(): AbortSignal {
-    return this.#response.signal
+    return this.#response.asAbortSignal()
   }
 
   noteProgress(): void {
@@ -76,8 +80,10 @@ export class Transfer {
   }
 
   /** Resolves with true after `ms`, or with false as soon as the transfer or the node is closed. */
-  sleep(ms: number): Promise<boolean> {
-    return this.#clock.sleep(Math.min(Math.ceil(ms), TIMER_MS_MAX), { signal: this.#closed.signal })
+  async sleep(ms: number): Promise<boolean> {
+    await this.#tickEnded
+    if (this.#closed.aborted) return false
+    return this.#clock.sleep(Math.min(Math.ceil(ms), TIMER_MS_MAX), { signal: this.#closed.asAbortSignal() })
   }
 
   close(): void {

@@ -1,5 +1,6 @@
 /** Writes a reply to the response of a Node.js server. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import { nextTick } from 'node:process'
 import { EVENTS } from '../responses/event-source.js'
 import type { Reply } from '../responses/replies.js'
 import type { Inbound } from './inbound.js'
@@ -47,7 +48,9 @@ async function sendChunks(
   writeFeedDirectly(response, reply)
   response.writeHead(reply.status, headers)
   if (inbound.method === 'HEAD' || inbound.signal.aborted) return void response.end()
-  response.flushHeaders()
+  // The headers share one write with the items that are ready. A shared feed writes to the socket, so its headers go first.
+  if (reply.viewer === undefined) nextTick(() => response.writableEnded || response.flushHeaders())
+  else response.flushHeaders()
   let wake = (): void => {}
   for (const event of ['drain', 'close']) response.on(event, () => wake())
   response.once('close', () => reply.cancel?.())

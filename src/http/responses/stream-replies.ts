@@ -162,6 +162,7 @@ async function* withKeepAlives(events: AsyncGenerator<Chunk, void>, isIdle: bool
  * lists neither.
  */
 export function preferredStreamType(accept: string): string | undefined {
+  if (accept === '' || accept === '*/*') return undefined
   const named = accept.toLowerCase().matchAll(/(text\/event-stream|application\/(?:x-ndjson|jsonl))\b([^,]*)/g)
   const rated = [...named].map(([, type, rest = '']) => ({ type, q: Number(/q=([\d.]+)/.exec(rest)?.[1] ?? 1) }))
   return rated.filter(({ q }) => q > 0).sort((a, b) => b.q - a.q)[0]?.type
