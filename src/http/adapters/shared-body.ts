@@ -9,7 +9,9 @@
  * a chunk and also responds with an error status, such as a size limiter. It has refused the body, so the gateway stops
  * reading.
  */
-import type { ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { Readable } from 'node:stream'
+import { markOwned } from '../../base/owned-bytes.js'
 import { type BodyStream, bodyLost, streamOnDemand } from '../input/body-bytes.js'
 import { JSON_TYPE, MULTIPART_TYPE } from '../values.js'
 
@@ -46,6 +48,8 @@ export class SharedBody {
   #isPaused = false
   #isRefused = false
   #isUpload = false
+  /** Whether only the gateway gets the chunks of an upload. It stays false once other code may have had a chunk. */
+  #ownsChunks = false
   /** The gateway's turn to read, if it shares the body with middleware that calls `read`. */
   #turn: 'scheduled' | 'running' | undefined
 
@@ -89,6 +93,7 @@ export class SharedBody {
     const isPausedJson = !isUpload && !this.#wasFlowing && source.readableLength > 0 && JSON_TYPE.test(contentType)
     if (hasOtherReader && source.readableDidRead && !isPausedJson) this.#possibleLoss = READ_EARLY
     this.#isUpload = isUpload
+    this.#ownsChunks = isUpload && !source.readableDidRead && isFromSocket(source)
     this.#keepsText = isUpload && !isMultipart
     this.#copy = streamOnDemand(() => {
       this.#isChunkWanted = true
@@ -173,7 +178,9 @@ export class SharedBody {
     const wasAnswered = this.#response.headersSent
     const pauseCount = this.#pauseCount
     const listeners = [...this.#source.listeners('data'), ...this.#source.listeners('end')]
+    this.#ownsChunks &&= !this.isObserved && !isIntercepted(this.#source)
     const chunk: unknown = this.#source.read()
+    if (this.#ownsChunks && Buffer.isBuffer(chunk)) markOwned(chunk)
     const { headersSent, statusCode } = this.#response
     if (this.#pauseCount > pauseCount && headersSent && !wasAnswered) this.#isRefused = statusCode >= 400
     if (this.#isRefused) process.nextTick(() => this.#finishRefusal(listeners))
@@ -193,4 +200,15 @@ export class SharedBody {
       this.release(bodyLost(this.#possibleLoss))
     else this.#copy?.push(chunk)
   }
+}
+
+/** Node.js allocates each chunk of such a request. An injected request or the stream of a hook may reuse its buffers. */
+function isFromSocket(source: BodyStream): boolean {
+  return ((source as Partial<IncomingMessage>).socket?.bytesRead ?? 0) > 0
+}
+
+/** Whether middleware has replaced a method through which it can see the chunks. */
+function isIntercepted({ push, read, emit, on }: BodyStream): boolean {
+  const { prototype } = Readable
+  return push !== prototype.push || read !== prototype.read || emit !== prototype.emit || on !== prototype.on
 }

@@ -1,5 +1,6 @@
 /** Copies the values of local calls through the codec, so that they are changed or refused as in a remote call. */
 import { RpcError } from '../../base/errors.js'
+import { takeOwned } from '../../base/owned-bytes.js'
 import type { CallRequest, Outcome } from '../api/call-request.js'
 import { codecForPeer, decodedSize, type PayloadCodec } from '../codec/codec.js'
 import { remoteFailureFromPayload, remoteFailureToPayload } from '../codec/remote-payload.js'
@@ -32,6 +33,8 @@ export class LocalCopy {
 
   /** Throws the same errors as a remote stream. */
   item(item: unknown): { readonly value: unknown; readonly bytes: number } {
+    // A custom codec may change bytes, so it sees every chunk.
+    if (this.#codec.name === 'msgpack' && takeOwned(item)) return { value: item, bytes: item.length }
     try {
       const bytes = this.#encode(item, 'item')
       return { value: this.#codec.decode(bytes), bytes: bytes.length }

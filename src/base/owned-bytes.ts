@@ -1,0 +1,19 @@
+/**
+ * Lets the HTTP gateway hand the chunks of an upload to a local handler without a copy. The mark is no property of a
+ * value, so a user's value cannot carry it.
+ */
+
+const owned = new WeakSet<ArrayBufferLike>()
+
+/** Declares that no other code holds the memory of this chunk, or will use it after the chunk has been sent. */
+export function markOwned(chunk: Uint8Array): void {
+  owned.add(chunk.buffer)
+}
+
+/**
+ * Whether a receiver may keep `value` instead of a copy. This removes the mark, because the receiver then holds the
+ * value. A part of a buffer does not qualify, because its `buffer` would show the other parts and keep them in memory.
+ */
+export function takeOwned(value: unknown): value is Buffer {
+  return Buffer.isBuffer(value) && owned.delete(value.buffer) && value.length === value.buffer.byteLength
+}
