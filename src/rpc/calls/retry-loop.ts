@@ -37,8 +37,8 @@ interface RetryLoopParts {
 
 /** A signal need not say why it was aborted, so a cancellation after this wait for a slot also counts as a timeout. */
 const ABANDONED_AFTER_MS = 250
-/** The heap that a waiting call takes. Its serialized arguments are outside the heap. */
-const WAITING_CALL_BYTES = 3_000
+/** The heap that a waiting call takes. A call that has failed keeps its error. The arguments are outside the heap. */
+const WAITING_BYTES = { unsent: 3_500, failed: 7_000 }
 
 export class RetryLoop {
   readonly #parts: RetryLoopParts
@@ -132,7 +132,8 @@ export class RetryLoop {
   #holdMemory(call: Call, cause: RpcError | undefined): () => void {
     const { memory } = this.#parts
     const account = `the waiting calls to ${nameOf(call)}`
-    if (memory.admits(account)) return memory.holdBytes(account, WAITING_CALL_BYTES, call.sent.length)
+    const heapBytes = WAITING_BYTES[cause === undefined ? 'unsent' : 'failed']
+    if (memory.admits(account)) return memory.holdBytes(account, heapBytes, call.sent.length)
     const message = `${nameOf(call)} cannot wait for an instance: ${memory.describe(account)}`
     const { executed = 'no', attempts } = cause ?? {}
     throw withoutStack(() => new RpcError('OVERLOADED', message, { executed, attempts, cause }))

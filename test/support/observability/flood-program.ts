@@ -21,7 +21,7 @@ const Documents = defineService(
       http: 'POST /documents',
       input: z.object({ text: z.string() }),
       output: z.int(),
-      timeout: 120_000,
+      timeout: 60_000,
       maxInFlight: 5_000,
     }),
     size: method({ http: 'POST /sizes', input: z.object({ text: z.string() }), output: z.int() }),

@@ -25,6 +25,8 @@ import { LowPriorityLimit } from './low-priority-limit.js'
 
 /** A handler that ends this close to its deadline was ended by the deadline. */
 const CUT_SHORT_MS = 10
+/** The heap that a cancelled call takes while its handler runs on, without its arguments. */
+const OVERDUE_BYTES = 6_000
 const log = new DebugLog('shoal:shedding')
 
 type Reject = (call: IncomingCall, service: CallableService | undefined, refusal: RpcError) => void
@@ -116,6 +118,13 @@ export class AdmissionControl {
     ticket.methodLoad?.capacity?.load.remove(places)
     provided?.load.remove(places)
     this.load.remove()
+  }
+
+  /** Frees the slot of an overdue handler. No limit counts such handlers, so the memory budget has to. */
+  abandon(call: IncomingCall): void {
+    this.freeSlot(call)
+    const { budget, node } = this.#options
+    call.ticket.releaseWhenCollected(budget.holdBytes(overdueAccount(node, call), OVERDUE_BYTES, 0))
   }
 
   refusal(code: RpcError['code'], what: string, limit?: OverloadLimit, reason?: string): RpcError {
@@ -245,6 +254,9 @@ export class AdmissionControl {
     const { handler, isStream } = method
     if (isStream !== (call.output !== undefined) && (isStream || callable.declaresStreams))
       return this.refusal('NO_METHOD', kindProblem(call, isStream))
+    const { budget, node } = this.#options
+    if (budget.used >= 1 && call.task === undefined && !budget.admits(overdueAccount(node, call)))
+      return this.refusal('OVERLOADED', `refused the call: ${budget.describe(overdueAccount(node, call))}`, 'method')
     const reason = service.guard?.(call)
     if (reason === undefined) return this.#deadlineError(call, now) ?? handler
     this.refusedByGuards++
@@ -274,6 +286,10 @@ export class AdmissionControl {
     const message = reason === undefined ? denied : `${denied}: ${reason}`
     return withoutStack(() => new RpcError('UNAUTHORIZED', message, { executed: 'no', node, reason }))
   }
+}
+
+function overdueAccount(node: string, call: IncomingCall): string {
+  return `the handlers of ${nameOf(call)} on '${node}' that have ignored their deadline`
 }
 
 /** The caller has checked the same, but the node may have stopped the service and provided another version since. */

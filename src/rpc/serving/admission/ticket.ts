@@ -79,8 +79,12 @@ export class Ticket<Call> {
     this.releaseMemory = undefined
   }
 
-  /** An overdue handler loses its concurrency slot, but it still has its arguments, so they stay charged. */
-  releaseWhenCollected(): void {
-    if (this.releaseMemory !== undefined) abandoned.register(this, this.releaseMemory, this)
+  /** An overdue handler keeps its arguments, so they stay charged. `releaseCall` returns the memory of the call itself. */
+  releaseWhenCollected(releaseCall: () => void): void {
+    const releases = [this.releaseMemory, releaseCall]
+    this.releaseMemory = () => {
+      for (const release of releases) release?.()
+    }
+    abandoned.register(this, this.releaseMemory, this)
   }
 }

@@ -93,6 +93,24 @@ describe.each(['remote', 'local'])('a flood of %s calls with large arguments', (
   })
 })
 
+it('stops admitting small calls to a method whose handlers hang, until those handlers return', async () => {
+  await start()
+  server.on('fault', () => {})
+  const save = (ms: number): Promise<unknown> =>
+    endingOf(server.callCb('documents', 'save', ['a', ms], { timeout: 100 }))
+  for (let round = 0; round < 4; round++) {
+    for (let count = 0; count < 1_500; count++) void save(120_000)
+    await net.advance(11_000)
+  }
+  expect(running).toBe(3_000)
+  expect(await net.run(save(1))).toMatch(
+    /^OVERLOADED no: .*documents\.save on 'server' that have ignored their deadline/,
+  )
+  expect(await net.run(server.callCb('documents', 'size', ['a']))).toBe(1)
+  await net.advance(120_000)
+  expect([await net.run(save(1)), budgetOf(server).used]).toEqual(['saved', 0])
+})
+
 it('calls that find no memory before their deadline name the cause and the remedy', async () => {
   await start()
   for (let count = 0; count < 18; count++) void endingOf(server.callCb('documents', 'save', [DOCUMENT, 4_000]))
