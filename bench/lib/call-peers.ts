@@ -26,6 +26,13 @@ export interface Features {
   readonly discovery: string
 }
 
+export const NATS_NEEDS: PeerRequirements = {
+  nodeMajor: 22,
+  linux: true, // The broker is started through `setpriv`.
+  npm: { folder: 'nats', packages: ['@nats-io/transport-node'] },
+  program: { command: 'nats-server', versionArgs: ['--version'], debian: 'nats-server' },
+}
+
 const ECHO = { production: ['order'], container: 'all', minimal: 'all' } as const
 
 /**
@@ -90,12 +97,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
     },
     {
       name: 'NATS',
-      needs: {
-        nodeMajor: 22,
-        linux: true, // The broker is started through `setpriv`.
-        npm: { folder: 'nats', packages: ['@nats-io/transport-node'] },
-        program: { command: 'nats-server', versionArgs: ['--version'], debian: 'nats-server' },
-      },
+      needs: NATS_NEEDS,
       parts: ECHO,
       features: { ...jsonOverTls, metrics: 'counters', discovery: 'broker' },
       launch: () => nodeProgram('nats/nats.mjs'),

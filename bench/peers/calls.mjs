@@ -47,9 +47,10 @@ function newRow(i) {
  * The optional `connectLocal` resolves to a function that calls the program's own service. The `local` measurement
  * times each such call, and `localRate` only counts them. `besideBulk` times small calls while the same connection
  * carries large values. `streams.mjs` describes `streams`. A peer that only moves bytes sets `isRaw`.
- * `format` names the representation of orders, as `harness/orders.mjs` describes.
+ * `format` names the representation of orders, as `harness/orders.mjs` describes. `usage` returns further counters for
+ * the report of the command `cpu`.
  */
-export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = false, format = 'json' }) {
+export function runCallPeer({ serve, connect, connectLocal, streams, usage, isRaw = false, format = 'json' }) {
   let call
   const payloads = new Map()
   /** The CPU time spent on generating documents during measurements. It is not part of the reported CPU time. */
@@ -83,7 +84,7 @@ export function runCallPeer({ serve, connect, connectLocal, streams, isRaw = fal
       call = await connect(addresses.split(','))
       return { event: 'connected' }
     },
-    cpu: () => ({ event: 'cpu', us: cpuUs() - generatingUs }),
+    cpu: () => ({ event: 'cpu', us: cpuUs() - generatingUs, ...usage?.() }),
     memory: () => ({ event: 'memory', rss: process.memoryUsage.rss() }),
     calls: async ({ what, inFlight, perSecond, ms, warmupMs, count = Infinity }) => {
       if (perSecond > 0) return { event: 'figures', ...(await runPaced(call, await payloadsOf(what), perSecond, ms)) }

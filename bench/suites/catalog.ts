@@ -55,7 +55,7 @@ const USERS: readonly (readonly [flags: readonly string[], suites: readonly stri
   [['seed'], [...SEEDED, 'summary', 'convergence']],
   [['jobs'], [...SIMULATED, 'balance', 'overload']],
   [['pairs'], ['peers', 'gateway', 'nestjs']],
-  [['check'], ['peers', 'gateway', 'nestjs', 'keyed', 'viewers', 'balance', 'overload']],
+  [['check'], ['peers', 'events', 'gateway', 'nestjs', 'keyed', 'viewers', 'balance', 'overload']],
   [['requests'], ['gateway']],
   [['system', 'handler', 'load', 'callers', 'instances', 'callers-from', 'instances-from'], ['overload']],
   [['event', 'quota', 'discovery', 'speed'], ['mass-start']],

@@ -1,11 +1,12 @@
 /**
- * The `events` suite. One process publishes to a thousand subscribers in four other processes, and the suite measures
- * latency and throughput.
+ * The `events` suite. It compares the CPU time of an event with NATS. Then one process publishes to a thousand
+ * subscribers in four other processes, and the suite measures latency and throughput.
  */
 import { ProcessCluster } from '../lib/cluster.js'
 import type { EventLoad } from '../lib/protocol.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import type { Worker } from '../lib/worker-process.js'
+import { compareEventCost } from '../scenarios/event-cost.js'
 
 const PROCESSES = 4
 const SUBSCRIBERS = 1_000
@@ -34,16 +35,17 @@ const COLUMNS: readonly (readonly [column: string, percentile: number])[] = [
 
 export const eventsSuite: Suite = {
   name: 'events',
-  description: 'real processes: events from one node to a thousand subscribers',
+  description: 'real processes: the CPU time of an event compared with NATS, and events to a thousand subscribers',
   plan: ({ quick, repeats }) => ({
-    steps: repeats * ROWS.length,
-    seconds: 5 + repeats * ROWS.length * (quick ? 1 : 4),
+    steps: 1 + repeats * (1 + ROWS.length),
+    seconds: 10 + repeats * ROWS.length * (quick ? 0.5 : 1),
   }),
   run: runEvents,
 }
 
 async function runEvents(bench: Bench): Promise<void> {
   const { options, owner } = bench
+  await bench.attempt('the comparison with NATS', () => compareEventCost(bench))
   const cluster = new ProcessCluster({ file: await bench.program('worker'), owner, options })
   try {
     const { worker: publisher } = await cluster.add()
@@ -63,7 +65,7 @@ async function runEvents(bench: Bench): Promise<void> {
 async function measure(bench: Bench, row: Row, publisher: Worker, subscribers: readonly Worker[]): Promise<void> {
   const { title, topics, grouped, perSecond } = row
   const receivers = grouped ? 1 : SUBSCRIBERS / topics
-  const load: EventLoad = { topics, receivers, perSecond, durationMs: bench.options.quick ? 500 : 2_500 }
+  const load: EventLoad = { topics, receivers, perSecond, durationMs: bench.options.quick ? 500 : 1_000 }
   const share = SUBSCRIBERS / subscribers.length
   await Promise.all(
     subscribers.map((worker, index) =>

@@ -5,30 +5,13 @@
  * In the production profile, both clients use TLS to the broker. The client has no request metrics besides its message
  * counters, and none are added.
  */
-import { spawn } from 'node:child_process'
-import { createInterface } from 'node:readline'
 import { connect, headers } from '@nats-io/transport-node'
 import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, pemPath, requireHeaders, TIMEOUT_MS } from '../production.mjs'
+import { startBroker } from './broker.mjs'
 
 const Order = orderSchema('json')
-
-/** Starts the broker on a free port, and reads the port from the broker's log. */
-function startBroker() {
-  const tls = isProduction ? ['--tls', '--tlscert', pemPath('cert'), '--tlskey', pemPath('key')] : []
-  const flags = ['--pdeathsig', 'KILL', 'nats-server', '-a', '127.0.0.1', '-p', '-1', ...tls]
-  const broker = spawn('setpriv', flags, { stdio: ['ignore', 'ignore', 'pipe'] })
-  process.on('exit', () => broker.kill('SIGKILL'))
-  return new Promise((resolve, reject) => {
-    broker.on('error', reject)
-    broker.on('exit', (code) => reject(new Error(`nats-server exited with code ${code}`)))
-    createInterface({ input: broker.stderr }).on('line', (line) => {
-      const found = /Listening for client connections on (\S+)/.exec(line)
-      if (found !== null) resolve(found[1])
-    })
-  })
-}
 
 /** The client's README recommends `noAsyncTraces` for fast requests. Without it, each request captures a stack trace. */
 function connectTo(servers) {
@@ -59,7 +42,8 @@ function requestOptions() {
 
 runCallPeer({
   serve: async () => {
-    const servers = await startBroker()
+    const tls = isProduction ? ['--tls', '--tlscert', pemPath('cert'), '--tlskey', pemPath('key')] : []
+    const { servers } = await startBroker(tls)
     const connection = await connectTo(servers)
     connection.subscribe('bench', { queue: 'bench', callback: isProduction ? place : echo })
     await connection.flush()
