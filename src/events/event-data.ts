@@ -7,7 +7,7 @@ import type { PayloadCodec } from '../rpc/index.js'
  * The limit for a message is 16 MiB plus 64 KiB. This limit leaves half of that extra room for the event's name, ID,
  * groups and headers.
  */
-const DATA_BYTES_MAX = 16 * 1024 * 1024 + 32 * 1024
+export const DATA_BYTES_MAX: number = 16 * 1024 * 1024 + 32 * 1024
 
 /**
  * Throws the same errors as a call with unserializable or oversized arguments. The data is encoded inside a list, so

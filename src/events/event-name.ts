@@ -4,8 +4,12 @@
  */
 import { describe, nameProblem } from '../base/names.js'
 
+/** Matches nearly all names that are in use, and only valid ones. It saves splitting the name of each event. */
+const PLAIN_NAME = /^[\w-]+(?:\.[\w-]+)*$/
+
 /** Returns why the event name is invalid, as the end of a sentence, or `undefined` if it is valid. */
 export function eventNameProblem(name: unknown): string | undefined {
+  if (nameProblem(name) === undefined && PLAIN_NAME.test(name as string)) return undefined
   const problem = patternProblem(name)
   if (problem !== undefined || !(name as string).includes('*')) return problem
   return `must name one event, got ${describe(name)}; only subscribers can use *`
@@ -17,7 +21,7 @@ export function eventNameProblem(name: unknown): string | undefined {
  */
 export function patternProblem(pattern: unknown): string | undefined {
   const problem = nameProblem(pattern)
-  if (problem !== undefined) return problem
+  if (problem !== undefined || PLAIN_NAME.test(pattern as string)) return problem
   const segments = (pattern as string).split('.')
   const got = `got ${describe(pattern)}`
   if (segments.includes('')) return `must have a word on each side of a dot, ${got}`

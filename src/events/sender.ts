@@ -85,10 +85,9 @@ export class Sender {
         return Promise.all(groups.map((group) => this.send(builder, published, { ...to, groups: [group] })))
       if (expected !== undefined) return this.#settle(builder, published, to, expected)
       if (this.#mustQueue(node)) return this.#enqueue(builder, published, to)
-      const sent = this.#serialize(published, to)
+      const sent = this.serialize(published, to)
       const reply = deliver(this.#parts.rpc, published, to, this.#getsOriginal(node) ? undefined : sent)
-      const dataBytes = sent.length > CHARGED_ABOVE_BYTES ? sizeOf(published.data).heap : 0
-      const outcome = await this.#unresponsive.wait(node, reply, Math.max(sent.length, dataBytes) + DELIVERY_BYTES)
+      const outcome = await this.#unresponsive.wait(node, reply, this.#dataBytes(published, sent) + DELIVERY_BYTES)
       if (outcome !== undefined) return this.#settle(builder, published, to, outcome)
       builder.missed.push(...unanswered(to))
       void reply
@@ -101,12 +100,27 @@ export class Sender {
     return undefined
   }
 
-  /** The call and the snapshot of the event share one encoded copy. The call reports data that cannot be serialized. */
-  #serialize(published: PublishedEvent, to: Target): SentArguments {
-    const sent = this.#parts.rpc.calls.serialize(argumentsOf(published, to))
+  /**
+   * Encodes the arguments of a delivery, which reports any error. The snapshot of the event shares that copy. So do the
+   * deliveries to other nodes, unless middleware could change the arguments of one of them.
+   */
+  serialize(published: PublishedEvent, to: Target): SentArguments {
+    const { rpc, hasOutgoingMiddleware } = this.#parts
+    const { shared } = published
+    if (shared !== undefined && isSameList(shared.groups, to.groups)) return shared.sent
+    const sent = rpc.calls.serialize(argumentsOf(published, to))
     if (this.#getsOriginal(to.node) && to.groups.every((group) => group === NO_GROUP)) return sent
     published.snapshot ??= trySnapshot(this.#parts, published.data, sent)
+    if (!hasOutgoingMiddleware && sent.length > 0) published.shared ??= { groups: to.groups, sent }
     return sent
+  }
+
+  /** The approximate memory of the data. While few deliveries are pending, the encoded size is good enough. */
+  #dataBytes({ data }: PublishedEvent, { length }: SentArguments): number {
+    if (length <= CHARGED_ABOVE_BYTES) return length
+    const { budget } = this.#parts.memory
+    const isRough = budget.heldBy(this.#unresponsive) + length < budget.ceiling('pendingEventsOfNode')
+    return isRough ? length : Math.max(length, sizeOf(data).heap)
   }
 
   /** Returns the event as it was published, for a further attempt at `node`. */
@@ -192,7 +206,7 @@ export class Sender {
       }
       if (outcome.isFull === true && refusal !== undefined && !isClosed()) return outcome
       builder.isOverdue = clock.monotonicMs() - queuedAt >= OVERDUE_MS
-      void this.#settle(builder, published, to, outcome).then(() => this.reportUnsent(builder, event))
+      void Promise.resolve(this.#settle(builder, published, to, outcome)).then(() => this.reportUnsent(builder, event))
       return { ...outcome, isFull: false }
     } catch (error) {
       builder.unsent.push({ ...to, error })
@@ -211,12 +225,7 @@ export class Sender {
   }
 
   /** Records a node's outcome in the receipt, and fails over to another member for each group that refused. */
-  async #settle(
-    builder: ReceiptBuilder,
-    published: PublishedEvent,
-    to: Target,
-    outcome: DeliveryOutcome,
-  ): Promise<unknown> {
+  #settle(builder: ReceiptBuilder, published: PublishedEvent, to: Target, outcome: DeliveryOutcome): unknown {
     const { node, groups, refusedBy = [] } = to
     const { accepted, refused, failed, reason: why, code } = outcome
     const hasCallFailed = code !== undefined && code !== 'DEADLINE_EXCEEDED'
@@ -227,6 +236,7 @@ export class Sender {
       this.#unresponsive.handleReply(node)
       this.backlogs.handleReply(node)
     }
+    if (accepted > 0 && refused.length + failed.length === 0) return builder.accept(accepted, groups)
     builder.accept(
       accepted,
       groups.filter((group) => !refused.includes(group) && !failed.includes(group)),
@@ -268,6 +278,10 @@ async function recordDelivery(
   const groups = to.groups.filter((group) => !missed.includes(group))
   builder.accept(accepted, groups)
   for (const group of missed) builder.missed.push({ node: to.node, group: publicGroupName(group), why })
+}
+
+function isSameList(first: readonly string[], second: readonly string[]): boolean {
+  return first.length === second.length && first.every((item, index) => item === second[index])
 }
 
 function unanswered({ node, groups }: Target): Missed[] {

@@ -61,14 +61,19 @@ export class UnresponsiveNodes {
         deadlineAt: this.#now() + REPLY_TIMEOUT_MS,
         expire: markUnresponsive,
         close: markUnresponsive,
+        before: undefined,
+        after: undefined,
       }
-      const settled = (): void => {
+      const settled = <Value>(pass: (value: Value) => void, value: Value): void => {
         this.#deadlines.remove(deadline)
         this.#nodes.delete(node)
         this.#account(node, -bytes)
+        pass(value)
       }
-      reply.then(settled, settled)
-      reply.then(resolve, reject)
+      reply.then(
+        (value) => settled(resolve, value),
+        (error: unknown) => settled(reject, error),
+      )
       if (this.#nodes.has(node)) resolve(undefined)
       else this.#deadlines.add(deadline)
     })

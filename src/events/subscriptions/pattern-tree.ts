@@ -19,8 +19,14 @@ interface Branch<Entry> {
 
 export class PatternTree<Entry extends PatternEntry> {
   readonly #root: Branch<Entry> = newBranch()
+  /** The patterns without wildcards. They need no trie, which is slower and takes several times the memory. */
+  readonly #exact = new Map<string, Set<Entry>>()
 
   add(entry: Entry): void {
+    if (!entry.pattern.includes('*')) {
+      this.#exact.set(entry.pattern, (this.#exact.get(entry.pattern) ?? new Set<Entry>()).add(entry))
+      return
+    }
     let branch = this.#root
     for (const segment of entry.pattern.split('.')) {
       const next = branch.children.get(segment) ?? newBranch()
@@ -31,17 +37,21 @@ export class PatternTree<Entry extends PatternEntry> {
   }
 
   remove(entry: Entry): void {
-    remove(this.#root, entry.pattern.split('.'), entry)
+    const exact = this.#exact.get(entry.pattern)
+    if (exact === undefined) remove(this.#root, entry.pattern.split('.'), entry)
+    else if (exact.delete(entry) && exact.size === 0) this.#exact.delete(entry.pattern)
   }
 
   /** Returns the entries whose pattern matches the event, by group. */
   find(event: string): Map<string, Entry[]> {
     const found = new Map<string, Entry[]>()
-    search(this.#root, event.split('.'), (entry) => {
+    const add = (entry: Entry): void => {
       const entries = found.get(entry.group)
       if (entries === undefined) found.set(entry.group, [entry])
       else entries.push(entry)
-    })
+    }
+    this.#exact.get(event)?.forEach(add)
+    if (this.#root.children.size > 0) search(this.#root, event.split('.'), add)
     return found
   }
 }

@@ -10,6 +10,10 @@ export class RecentSubscriptions<Entry extends PatternEntry> {
     this.#tree.remove(old),
   )
 
+  get size(): number {
+    return this.#entries.size
+  }
+
   /** Entries must be added in the order in which they expire. */
   set(key: string, subscription: Entry, expiresAt: number): void {
     const entry = { ...subscription, expiresAt }

@@ -98,7 +98,8 @@ export class SubscriptionIndex {
   match(event: string): Map<string, GroupTargets> {
     const targets = new Map<string, GroupTargets>()
     for (const [group, subscriptions] of this.#tree.find(event)) {
-      const nodes = [...new Set(subscriptions.map(({ node }) => node))]
+      const listed = subscriptions.map(({ node }) => node)
+      const nodes = listed.length === 1 ? listed : [...new Set(listed)]
       targets.set(group, { nodes, retries: subscriptions.reduce((max, { retries }) => Math.max(max, retries), 0) })
     }
     for (const { group, retries } of this.#departed.find(event, this.#now)) {
@@ -122,6 +123,7 @@ export class SubscriptionIndex {
 
   /** Returns the subscribers that miss an event with these targets. An expired group has no node. Call it once per event. */
   absent(event: string, targets: ReadonlyMap<string, GroupTargets>): Iterable<{ node?: string; group: string }> {
+    if (this.#unretired.size + this.#dead.size + this.#stopped.size === 0) return []
     const absent = new Map<string, { node?: string; group: string }>()
     for (const { group } of this.#unretired.find(event, this.#now))
       if (!targets.has(group)) absent.set(group, { group })
