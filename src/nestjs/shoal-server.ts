@@ -175,7 +175,8 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
         if (name === eventServiceOf(service) && name in node.health().services) continue
         this.#services.push(await node.provide(defineService(name, { version: '' }, methods), handlers, provide))
       }
-      for (const { route, runs, options } of subscribers) {
+      // One announcement covers all subscriptions. After a failure, `#stop` must know every one that has succeeded.
+      const subscribing = subscribers.map(async ({ route, runs, options }) => {
         const handleEvent: DeliveryHandler = async (data, name, delivery) => {
           const running = runs.map((run) => this.#collectResponses(run, data, name, delivery))
           // A failure must not end the delivery while another handler is running.
@@ -183,7 +184,9 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
           return (await Promise.all(running)).flat()
         }
         this.#subscriptions.push(await node.subscribe(route, handleEvent, options))
-      }
+      })
+      await Promise.allSettled(subscribing)
+      await Promise.all(subscribing)
     } catch (error) {
       await this.#stop()
       throw error
@@ -261,20 +264,21 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
  * Their options must be equal, or the retries of one handler could repeat another handler that is not idempotent.
  */
 function subscribersOf(handlers: readonly Handler[]): Subscriber[] {
-  const subscribers: Subscriber[] = []
+  const subscribers = new Map<string, Subscriber>()
   for (const { route, run } of handlers) {
     // `queue` is the NATS name for a consumer group.
     const { queue, group = queue, ...extras }: SubscribeOptions & { queue?: string } = run.extras ?? {}
     const options = { group, retries: extras.retries, timeout: extras.timeout, maxInFlight: extras.maxInFlight }
-    const members = subscribers.filter((other) => other.route === route && other.options.group === group)
-    const shared = members.find((other) => SHARED_OPTIONS.every((name) => other.options[name] === options[name]))
-    if (group === undefined || members.length === 0) subscribers.push({ route, runs: [run], options })
-    else if (shared !== undefined) shared.runs.push(run)
+    // A handler without a group has a key of its own.
+    const key = JSON.stringify([route, group ?? subscribers.size])
+    const shared = subscribers.get(key)
+    if (shared === undefined) subscribers.set(key, { route, runs: [run], options })
+    else if (SHARED_OPTIONS.every((name) => shared.options[name] === options[name])) shared.runs.push(run)
     else {
       throw invalidInput(
         `the handlers of '${route}' in the group '${group}' differ in retries, timeout or maxInFlight, so each would receive only some of the events; give them equal options or separate groups`,
       )
     }
   }
-  return subscribers
+  return [...subscribers.values()]
 }

@@ -3,6 +3,7 @@
  * service and has one entry per pair of pattern and group. The registry gossips that service like any other, which is
  * how publishers learn where to send an event.
  */
+import { addCount } from '../../base/counters.js'
 import { ShoalError } from '../../base/errors.js'
 import { nameProblem } from '../../base/names.js'
 import type { ServiceMeta } from '../../registry/index.js'
@@ -13,6 +14,10 @@ export { EVENTS_SERVICE } from '../../base/names.js'
 
 /** The maximum number of distinct pairs of pattern and group that one node can announce. */
 const SUBSCRIPTIONS_MAX = 10_000
+/** A list of this estimated size certainly fits into the 1 MiB of a service's metadata. */
+const SAFE_BYTES_MAX = 2 ** 20 - 1_024
+/** The most that MessagePack adds to the pattern and the group of an entry. */
+const ENTRY_BYTES = 6
 /** The upper limit of the `retries` option. */
 export const RETRIES_MAX = 100
 
@@ -37,6 +42,27 @@ export function encodeSubscriptions(subscriptions: Iterable<AnnouncedSubscriptio
     retries === 0 ? [pattern, group] : [pattern, group, retries],
   )
   return { events, version }
+}
+
+/** Tracks the size of a node's list, so that a subscription can be checked against the limits without encoding the list. */
+export class ListSize {
+  readonly #counts = new Map<string, number>()
+  #bytes = 0
+
+  /** Returns whether the registry will certainly accept the list with this entry. */
+  add(entry: PatternEntry): boolean {
+    if (addCount(this.#counts, keyOf(entry), 1) === 1) this.#bytes += bytesOf(entry)
+    const isValid = [entry.pattern, entry.group].every((text) => text.isWellFormed() && !text.startsWith('\ufeff'))
+    return isValid && this.#counts.size <= SUBSCRIPTIONS_MAX && this.#bytes <= SAFE_BYTES_MAX
+  }
+
+  remove(entry: PatternEntry): void {
+    if (addCount(this.#counts, keyOf(entry), -1) === 0) this.#bytes -= bytesOf(entry)
+  }
+}
+
+function bytesOf({ pattern, group }: PatternEntry): number {
+  return Buffer.byteLength(pattern + group) + ENTRY_BYTES
 }
 
 /** The size limit is that of any service's metadata, which the receivers of the list also enforce. */

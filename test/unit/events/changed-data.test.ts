@@ -143,6 +143,14 @@ it('an event that waits for a new local subscription arrives as it was published
   expect(received).toMatchObject([{ state: 'published' }])
 })
 
+it('serializes an event once for several nodes with the same groups', async () => {
+  for (const node of [publisher, await net.node(), await net.node()]) await subscribe(node, {})
+  await net.advance(40_000)
+  let count = 0
+  await net.run(publisher.publish('orders.changed', { toJSON: () => ({ state: ++count }) }))
+  expect(received).toEqual([{ state: 1 }, { state: 1 }, { state: 1 }])
+})
+
 it.each(['remote', 'local'])('serializes an event for one %s subscriber once', async (where) => {
   await subscribe(where === 'local' ? publisher : await net.node(), {})
   await net.advance(40_000) // A node that has just started keeps a copy of its events.

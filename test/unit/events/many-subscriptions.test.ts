@@ -1,0 +1,85 @@
+/** A node that subscribes to many names one by one. */
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import type { ShoalNode } from '../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { countAnnouncedEntries } from '../../support/nodes/announced-entries.js'
+
+let net: TestNetwork
+let web: ShoalNode
+let jobs: ShoalNode
+let received: string[]
+
+beforeEach(async () => {
+  net = createTestNetwork({ seed: 1, latencyMs: 1 })
+  web = await net.node({ name: 'web' })
+  jobs = await net.node({ name: 'jobs' })
+  received = []
+})
+afterEach(() => net.close())
+
+async function subscribeAll(count: number, prefix = 'tenant'): Promise<void> {
+  for (let tenant = 0; tenant < count; tenant++)
+    await web.subscribe(`${prefix}.${tenant}`, (_data, event) => void received.push(event))
+}
+
+it('announces a number of entries that is linear in the number of subscriptions', async () => {
+  const entries = countAnnouncedEntries()
+  await subscribeAll(2_000)
+  await net.settled()
+  expect(entries()).toBeGreaterThanOrEqual(2_000)
+  expect(entries()).toBeLessThan(3 * 2_000)
+})
+
+it('has announced the last subscription to every node when the network has settled', async () => {
+  await subscribeAll(100)
+  await net.settled()
+  await subscribeAll(3, 'late')
+  await net.settled()
+  expect(await net.run(jobs.publish('late.2'))).toBe(1)
+})
+
+it('receives the event of a node that it calls directly after the last subscription', async () => {
+  await jobs.provide('jobs', { run: () => jobs.publish('late.99') })
+  await subscribeAll(100)
+  await net.settled()
+  await subscribeAll(100, 'late')
+  expect(await net.run(web.callCb('jobs', 'run', []))).toBe(1)
+  expect(received).toEqual(['late.99'])
+})
+
+it('receives its own event directly after the last subscription', async () => {
+  await subscribeAll(100)
+  expect(await net.run(web.publish('tenant.99'))).toBe(1)
+})
+
+it.each([
+  { limit: 'number', prefix: 'tenant', accepted: 10_000 },
+  { limit: 'size', prefix: 'x'.repeat(240), accepted: 4_000 },
+])(
+  'rejects the subscription that exceeds the $limit of the list, and keeps the others',
+  async ({ prefix, accepted }) => {
+    await expect(subscribeAll(10_001, prefix)).rejects.toMatchObject({ code: 'TOO_LARGE' })
+    await net.settled()
+    expect(await net.run(jobs.publish(`${prefix}.${accepted - 1}`))).toBe(1)
+  },
+)
+
+it.each([
+  { problem: 'a byte order mark', name: `\ufeff${'x'.repeat(240)}` },
+  { problem: 'a lone surrogate', name: 'half\ud800' },
+])('rejects a name with $problem, which a list cannot carry', async ({ name }) => {
+  await subscribeAll(100)
+  await expect(web.subscribe(name, () => {})).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  await net.settled()
+  expect(await net.run(jobs.publish('tenant.99'))).toBe(1)
+})
+
+it.each(['close', 'shutdown'] as const)('rejects a subscription after %s, and reports no fault', async (end) => {
+  const faults: Error[] = []
+  web.on('fault', (fault) => faults.push(fault))
+  await subscribeAll(100)
+  await net.run(web[end]())
+  await expect(web.subscribe('late', () => {})).rejects.toMatchObject({ code: 'CLOSED' })
+  await net.advance(100)
+  expect(faults).toEqual([])
+})
