@@ -1,4 +1,4 @@
-/** Events with contract stamps in clusters with released versions, on real sockets. */
+/** Events and subscriptions in clusters with released versions, on real sockets. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import * as current from '../../src/index.js'
@@ -44,6 +44,23 @@ describe('an event with a transforming schema', () => {
 
       await today.node.shutdown({ drain: 0 })
       expect(released.node.inspect().events.adopted).toBeGreaterThan(0)
+    })
+  }
+})
+
+describe('a node that subscribes to many names and then makes a call', () => {
+  for (const release of WIRE_RELEASES) {
+    it.skipIf(!isInHistory(release))(`receives the event that release ${release} publishes in that call`, async () => {
+      const { node: released } = await start((await importRelease(release)) as typeof current)
+      await released.provide('jobs', { run: (name: string) => released.publish(name) })
+      const { node: today } = await start(current)
+      await today.waitForServices(['jobs'])
+      const received: string[] = []
+      for (let tenant = 0; tenant < 300; tenant++)
+        await today.subscribe(`tenant.${tenant}`, (_data, event) => void received.push(event))
+      await today.callCb('jobs', 'run', ['tenant.299'])
+      await until('the event has arrived', () => received.length > 0)
+      expect(received).toEqual(['tenant.299'])
     })
   }
 })
