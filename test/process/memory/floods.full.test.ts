@@ -2,6 +2,7 @@
  * Gives processes with a heap limit of 256 MiB ten times the load that fills their memory budget, while a dependency is
  * down. A request to a process that has died rejects, so each test also shows that every process has survived.
  */
+import { request } from 'node:http'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
 import type { Flood, FloodReport, FloodRequests } from '../../support/observability/flood-program.js'
@@ -122,25 +123,28 @@ it(
   'request bodies get their result or status 503, and another route keeps answering',
   async () => {
     const { provider, port } = await startProcesses('local')
-    const post = async (path: string, body: string): Promise<number> => {
-      const headers = { 'content-type': 'application/json' }
-      const response = await fetch(`http://127.0.0.1:${port}${path}`, { method: 'POST', headers, body })
-      await response.arrayBuffer()
-      return response.status
-    }
+    /** `onSent` is called when the whole body is sent, or the request has been answered. */
+    const post = (path: string, body: string, onSent = (): void => {}): Promise<number> =>
+      new Promise((resolve, reject) => {
+        const headers = { 'content-type': 'application/json' }
+        const sent = request({ host: '127.0.0.1', port, path, method: 'POST', headers }, (response) => {
+          onSent()
+          resolve(response.resume().statusCode ?? 0)
+        })
+        sent.on('error', reject).end(body, onSent)
+      })
     const body = JSON.stringify({ text: 'd'.repeat(500_000) })
-    const statuses: number[] = []
-    let left = tenfold(500_000)
-    // The clients whose requests are accepted wait for the dependency, and the other clients send the remaining requests.
-    const clients = Array.from({ length: 500 }, async () => {
-      while (left-- > 0) statuses.push(await post('/documents', body))
-    })
-    const failed = Promise.all(clients).then(() => new Promise(() => {}))
-    await Promise.race([until('all requests were sent', () => left < 0, { within: LIMIT_MS / 2 }), failed])
+    const responses: Promise<number>[] = []
+    while (responses.length < tenfold(500_000))
+      await new Promise<void>((onSent, reject) => {
+        const response = post('/documents', body, onSent)
+        responses.push(response)
+        response.catch(reject)
+      })
     expect((await provider.request('report')).budgetUsed).toBeGreaterThan(0.9)
     expect(await post('/sizes', JSON.stringify({ text: 'd'.repeat(2_000) }))).toBe(200)
     await provider.request('recover')
-    await Promise.all(clients)
+    const statuses = await Promise.all(responses)
     const { handled } = await reportWhen(provider, 'the memory is released', ({ budgetUsed }) => budgetUsed === 0)
     expect([...new Set(statuses)].sort()).toEqual([200, 503])
     expect(statuses.filter((status) => status === 200)).toHaveLength(handled)
