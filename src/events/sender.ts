@@ -21,7 +21,7 @@ import {
   type Target,
 } from './delivery.js'
 import { type DropCounter, publicGroupName } from './diagnostics/drop-counter.js'
-import type { EventMemory } from './event-memory.js'
+import { DELIVERY_BYTES, type EventMemory, PENDING_EVENTS } from './event-memory.js'
 import { DEFAULT_TIMEOUT_MS } from './event-options.js'
 import { chooseMember, type MemberChoiceParts } from './groups/group-member.js'
 import { type Missed, ReceiptBuilder } from './receipt.js'
@@ -45,8 +45,6 @@ interface SenderParts extends MemberChoiceParts {
 
 /** An event that was queued for this long has waited for a stalled node, and not for one in an orderly deploy. */
 const OVERDUE_MS = 1_000
-/** Approximate memory of a pending delivery and its `publish`, without the event's data. */
-const DELIVERY_BYTES = 6_144
 const UNANSWERED = 'it has not answered yet'
 /** The reason in the receipt and the fault for an event that could not be queued. */
 export const BACKLOG_FULL = 'OVERLOADED: the node is unresponsive or too slow, and the queue of its events is full'
@@ -147,7 +145,7 @@ export class Sender {
   /** An event must not overtake the events that wait for the memory of its subscriber. */
   #expectedRefusal(event: string, to: Target): DeliveryOutcome | undefined {
     const { memory, index } = this.#parts
-    if (this.#getsOriginal(to.node) && !memory.budget.admits(this.#unresponsive)) return notSent(to, BACKLOG_FULL)
+    if (this.#getsOriginal(to.node) && !memory.budget.admits(PENDING_EVENTS)) return notSent(to, BACKLOG_FULL)
     if (this.backlogs.size === 0) return undefined
     const why = to.groups.map((group) => this.backlogs.refusalOf(index.keyOf(event, group, to.node))).find(Boolean)
     return why === undefined ? undefined : { ...notSent(to, why), isFull: true }

@@ -6,7 +6,7 @@
 import type { Clock } from '../../base/clock.js'
 import { addCount } from '../../base/counters.js'
 import { Deadlines, type Expiring } from '../../base/deadlines.js'
-import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.js'
+import { type EventMemory, LOW_MEMORY_BYTES, PENDING_EVENTS } from '../event-memory.js'
 
 const REPLY_TIMEOUT_MS = 1_000
 
@@ -40,7 +40,7 @@ export class UnresponsiveNodes {
   /** Whether pending calls take too much memory for another call to this node. */
   isAtLimit(node: string): boolean {
     const { budget, isLow } = this.#memory
-    const totalBytes = budget.heldBy(this)
+    const totalBytes = budget.heldBy(PENDING_EVENTS)
     const hasRoom = totalBytes <= budget.ceiling('pendingEvents') && budget.used < 1
     if (hasRoom && !(totalBytes > LOW_MEMORY_BYTES && isLow())) return false
     return (this.#pendingBytes.get(node) ?? 0) > budget.ceiling('pendingEventsOfNode')
@@ -84,7 +84,7 @@ export class UnresponsiveNodes {
   }
 
   #account(node: string, bytes: number): void {
-    this.#memory.budget.charge(this, bytes)
+    this.#memory.budget.charge(PENDING_EVENTS, bytes)
     if (addCount(this.#pendingBytes, node, bytes) === 0) this.#repliedAt.delete(node)
   }
 }
