@@ -169,6 +169,8 @@ export class Backlogs {
     const backlog = this.#byKey.get(event.key ?? event.to.node)
     if (backlog === undefined || !isWorthWaiting(backlog, event)) return this.#waitInBurst(backlog, event, deadlineAt)
     const { backpressure } = backlog
+    // A loop that awaits `publish` has one wait at a time, and further waits would not slow any other program down.
+    if (backpressure.waiting > 0 && !this.#fitsHeap()) return undefined
     // A late node may be only slow, so `publish` waits. If the node stops replying, the excess is given up.
     if (this.#exceedsStalledLimit(backlog)) {
       backlog.isCapped = true
@@ -276,12 +278,14 @@ export class Backlogs {
 
   /** The reserve is limited, because an application that does not await `publish` cannot be slowed down. */
   #hasReserve(): boolean {
-    const { budget } = this.#memory
+    return this.#fitsHeap() && this.#totalBytes <= this.#memory.budget.ceiling('queuedEventsWithWaits')
+  }
+
+  #fitsHeap(): boolean {
     let overheadBytes = this.#queueCounts.size * QUEUED_OVERHEAD_BYTES
     for (const { queue, backpressure } of this.#byKey.values())
       overheadBytes += queue.size * ENTRY_BYTES + backpressure.waiting * WAIT_BYTES
-    const fitsHeap = overheadBytes <= budget.ceiling('queuedEventsInHeap')
-    return fitsHeap && this.#totalBytes <= budget.ceiling('queuedEventsWithWaits')
+    return overheadBytes <= this.#memory.budget.ceiling('queuedEventsInHeap')
   }
 
   #takeFirst(backlog: Backlog): QueuedEvent | undefined {
