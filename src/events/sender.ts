@@ -117,7 +117,7 @@ export class Sender {
   #dataBytes({ data }: PublishedEvent, { length }: SentArguments): number {
     if (length <= CHARGED_ABOVE_BYTES) return length
     const { budget } = this.#parts.memory
-    const isRough = budget.heldBy(this.#unresponsive) + length < budget.ceiling('pendingEventsOfNode')
+    const isRough = budget.heldBy(PENDING_EVENTS) + length < budget.ceiling('pendingEventsOfNode')
     return isRough ? length : Math.max(length, sizeOf(data).heap)
   }
 

@@ -38,7 +38,7 @@ it.each([1, 2, 3, 4])('returns the budget of every node to zero (seed %i)', asyn
   const publish = (node: ShoalNode, name: string, options = {}): unknown =>
     pending.push(node.publish(`${name}.${pick([1, 2, 3])}`, data(), options).catch(() => {}))
   const steps: ((node: ShoalNode) => unknown)[] = [
-    (node) => Array.from({ length: 25 }, () => publish(node, 'page', { timeout: pick([200, 5_000]) })),
+    (node) => Array.from({ length: 50 }, () => publish(node, 'page', { timeout: pick([200, 5_000]) })),
     (node) => Array.from({ length: 4 }, () => publish(node, 'mail')),
     (node) => {
       const cancel = new AbortController()
