@@ -1,5 +1,5 @@
 /** A node that subscribes to many names one by one. */
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { countAnnouncedEntries } from '../../support/nodes/announced-entries.js'
@@ -45,6 +45,54 @@ it('receives the event of a node that it calls directly after the last subscript
   await subscribeAll(100, 'late')
   expect(await net.run(web.callCb('jobs', 'run', []))).toBe(1)
   expect(received).toEqual(['late.99'])
+})
+
+describe('the last of many subscriptions to one name', () => {
+  async function subscribeMany(): Promise<void> {
+    for (let count = 0; count < 70; count++) await web.subscribe('common', () => {})
+    await net.settled()
+  }
+  async function subscribeLast(options = {}): Promise<void> {
+    await web.subscribe('first', () => {})
+    await web.subscribe('last', (data) => void received.push(String(data)), options)
+  }
+
+  const isAnnounced = (): boolean => JSON.stringify(web.inspect().services).includes('"last"')
+
+  it('is announced no later than a service that is provided afterwards', async () => {
+    await subscribeMany()
+    const states: boolean[] = []
+    web.on('service', ({ instance }) => instance.service === 'ready' && states.push(isAnnounced()))
+    await subscribeLast()
+    await web.provide('ready', { ping() {} })
+    expect(states).toEqual([true])
+  })
+
+  it('is announced before the handler that has made it replies', async () => {
+    await web.provide('web', { subscribe: () => subscribeLast().then(isAnnounced) })
+    await subscribeMany()
+    expect(await net.run(jobs.callCb('web', 'subscribe', []))).toBe(true)
+  })
+
+  it.each(['close', 'shutdown'] as const)('makes publishers hold events for its group after %s', async (end) => {
+    await subscribeMany()
+    await net.advance(31_000)
+    await net.run(jobs.publish('common'))
+    await subscribeLast({ group: 'mailer', retries: 3 })
+    await net.run(web[end]())
+    await net.advance(100)
+    expect(await net.run(jobs.publish('last'))).toBe(1)
+  })
+
+  it('does not delay a publish, whose caller may change the data', async () => {
+    web = await net.node({ local: 'reference' })
+    await jobs.subscribe('count', (data) => void received.push(JSON.stringify(data)))
+    await subscribeMany()
+    await subscribeLast()
+    const data = { n: 0 }
+    await net.run(Promise.all([1, 2].map((n) => web.publish('count', Object.assign(data, { n })))))
+    expect(received).toEqual(['{"n":1}', '{"n":2}'])
+  })
 })
 
 it('receives its own event directly after the last subscription', async () => {
