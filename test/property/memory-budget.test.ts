@@ -105,7 +105,7 @@ describe('nodes with a small heap', () => {
 
   /** Returns how the calls ended, the highest use of a budget, and the use of each budget at the end. */
   async function scenario(seed: number) {
-    assumeHeapLimit(32)
+    assumeHeapLimit(20)
     const random = seededRandom(seed)
     const pick = <T>(choices: readonly T[]): T => choices[randomInt(random, choices.length)]!
     await using net = createTestNetwork({ seed, latencyMs: 2 })
@@ -126,12 +126,12 @@ describe('nodes with a small heap', () => {
     await net.settled()
 
     const call = async (node: ShoalNode): Promise<void> => {
-      const signal = random() < 0.2 ? abortedAfter(randomInt(random, 600)) : undefined
+      const signal = random() < 0.3 ? abortedAfter(randomInt(random, 300)) : undefined
       const options = { timeout: pick([50, 2_000, 20_000]), signal }
       const args: Args = [
         TEXT.slice(0, pick([10, 5_000, 600_000, 1_500_000])),
         pick([0, 300, 3_000, 15_000]),
-        random() < 0.2,
+        random() < 0.4,
       ]
       const kind = pick(['run', 'run', 'limited', 'hedged', 'one-way', 'all', 'items', 'absent'])
       if (kind === 'hedged') await node.remote(Work, 'repeatable', args, { ...options, hedge: 20 })
