@@ -138,6 +138,8 @@ describe.skipIf(!isInHistory(RELEASE))('doctor and top', { timeout: 180_000 }, (
 
   it(`show the faults and the failing service of nodes that run ${RELEASE}`, async () => {
     const orders = await startIncident(await importReleaseWithKeyed(RELEASE))
+    const failing = expect.objectContaining({ metric: 'shoal.keyed.failing', value: KEYS })
+    await expect.poll(() => reportOf(orders), WAIT).toMatchObject({ alarms: expect.arrayContaining([failing]) })
     const findings = await diagnose(runCommand, orders)
     expect(serviceFaults(findings)).toEqual(expect.arrayContaining(KEYED_FAULTS))
     expect(findings.filter(({ check }) => check === 'alarms')).not.toEqual([])
