@@ -138,8 +138,9 @@ describe.skipIf(!isInHistory(RELEASE))('doctor and top', { timeout: 180_000 }, (
 
   it(`show the faults and the failing service of nodes that run ${RELEASE}`, async () => {
     const orders = await startIncident(await importReleaseWithKeyed(RELEASE))
-    const failing = expect.objectContaining({ metric: 'shoal.keyed.failing', value: KEYS })
-    await expect.poll(() => reportOf(orders), WAIT).toMatchObject({ alarms: expect.arrayContaining([failing]) })
+    // The node samples the age of its due alarms at intervals.
+    const isOverdue = ({ metric = '', value = 0 }): boolean => metric === 'shoal.keyed.due.age' && value >= 600
+    await expect.poll(async () => (await reportOf(orders)).alarms.some(isOverdue), WAIT).toBe(true)
     const findings = await diagnose(runCommand, orders)
     expect(serviceFaults(findings)).toEqual(expect.arrayContaining(KEYED_FAULTS))
     expect(findings.filter(({ check }) => check === 'alarms')).not.toEqual([])
