@@ -90,7 +90,8 @@ it.each(SIZES)(
     expect(Object.keys(failures).filter((code) => code !== 'OVERLOADED')).toEqual([])
     expect(served.handled).toBeGreaterThan(250)
     expect(served.handled).toBeLessThan(tenfold(bytes))
-    expect(served.handled + sent.lost).toBe(ok)
+    // A delivery that has timed out counts as lost, although its subscriber may still get the event.
+    expect(sent.lost).toBeGreaterThanOrEqual(ok - served.handled)
   },
   LIMIT_MS,
 )
