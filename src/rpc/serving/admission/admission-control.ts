@@ -38,6 +38,7 @@ export class AdmissionControl {
   readonly #options: ServicesOptions
   readonly #reject: Reject
   refusedByGuards = 0
+  #hasAbandoned = false
 
   /** A queued call is passed to `server` again when its turn has come. */
   constructor(options: ServicesOptions, server: CallServer, reject: Reject) {
@@ -123,6 +124,7 @@ export class AdmissionControl {
   /** Frees the slot of an overdue handler. No limit counts such handlers, so the memory budget has to. */
   abandon(call: IncomingCall): void {
     this.freeSlot(call)
+    this.#hasAbandoned = true
     const { budget, node } = this.#options
     call.ticket.releaseWhenCollected(budget.holdBytes(overdueAccount(node, call), OVERDUE_BYTES, 0))
   }
@@ -255,7 +257,8 @@ export class AdmissionControl {
     if (isStream !== (call.output !== undefined) && (isStream || callable.declaresStreams))
       return this.refusal('NO_METHOD', kindProblem(call, isStream))
     const { budget, node } = this.#options
-    if (budget.used >= 1 && call.task === undefined && !budget.admits(overdueAccount(node, call)))
+    const isTight = this.#hasAbandoned && budget.used >= 1
+    if (isTight && call.task === undefined && !budget.admits(overdueAccount(node, call)))
       return this.refusal('OVERLOADED', `refused the call: ${budget.describe(overdueAccount(node, call))}`, 'method')
     const reason = service.guard?.(call)
     if (reason === undefined) return this.#deadlineError(call, now) ?? handler
