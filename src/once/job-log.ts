@@ -95,7 +95,7 @@ export class JobLog {
    * real time is unknown and it must not replace what the log knows.
    */
   recordCopy(lease: Lease): void {
-    const isKnown = (this.#jobs.get(this.#nameOf(lease.id))?.newest.size ?? 0) > 0
+    const isKnown = (this.#jobs.get(this.#nameOf(jobOf(lease.id)))?.newest.size ?? 0) > 0
     if (!isKnown || !this.#isInFuture(lease.at ?? 0)) this.record(lease)
   }
 
@@ -186,7 +186,7 @@ export class JobLog {
 
   /** A `free` lease without an outcome withdraws a claim, skips a run, or ends a run whose outcome is unknown. */
   #recordRelease(lease: Lease): void {
-    const job = this.#jobs.get(this.#nameOf(lease.id))
+    const job = this.#jobs.get(this.#nameOf(jobOf(lease.id)))
     if (job === undefined) return
     if (lease.skipped) job.skipped = lease
     if (!isSameRun(job.newest.get('running')?.lease, lease)) return
@@ -227,8 +227,7 @@ export class JobLog {
     return at > this.#clock.wallTime() + CLOCK_SKEW_MS_MAX
   }
 
-  #nameOf(id: string): string {
-    const name = jobOf(id)
+  #nameOf(name: string): string {
     return this.#jobs.has(name) || this.#jobs.size - Number(this.#jobs.has(OTHER)) < JOBS_MAX ? name : OTHER
   }
 
@@ -244,8 +243,9 @@ export class JobLog {
 
   #job(id: string, at = Number.POSITIVE_INFINITY): Job {
     const now = this.#clock.wallTime()
-    if (this.#nameOf(id) !== jobOf(id)) this.#forgetGoneJob(now)
-    const name = this.#nameOf(id)
+    const ownName = jobOf(id)
+    if (this.#nameOf(ownName) !== ownName) this.#forgetGoneJob(now)
+    const name = this.#nameOf(ownName)
     const activeAt = Math.min(at, now)
     const job = this.#jobs.get(name) ?? {
       newest: new Map(),

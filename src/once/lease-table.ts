@@ -22,6 +22,8 @@ const ABORTING_MS = { from: 700, until: 1_300 }
 
 interface Entry {
   readonly lease: Lease
+  /** Stored because each eviction needs the job of every entry. */
+  readonly job: string
   readonly expiresAt: number
   /** When the owner sent the lease. It is undefined for a copy from another arbiter. */
   readonly renewedAt: number | undefined
@@ -109,8 +111,9 @@ export class LeaseTable {
   }
 
   #store(lease: Lease, now: number, renewedAt?: number): void {
+    const job = this.#entries.get(lease.id)?.job ?? jobOf(lease.id)
     this.#entries.delete(lease.id)
-    this.#entries.set(lease.id, { lease, expiresAt: now + lease.keepMs, renewedAt })
+    this.#entries.set(lease.id, { lease, job, expiresAt: now + lease.keepMs, renewedAt })
     if (this.#entries.size < LEASES_MAX + EVICTION_BATCH) return
     this.#removeExpired(now)
     for (const id of this.#idsByImportance().slice(LEASES_MAX)) this.#entries.delete(id)
@@ -123,13 +126,12 @@ export class LeaseTable {
    */
   #idsByImportance(): string[] {
     const sizes = new Map<string, number>()
-    for (const id of this.#entries.keys()) addCount(sizes, jobOf(id), 1)
+    for (const { job } of this.#entries.values()) addCount(sizes, job, 1)
     const latest = [...this.#entries.values()].reverse()
     const older = latest.splice(LATEST_LEASES).sort((a, b) => b.expiresAt - a.expiresAt)
     const counts = new Map<string, number>()
-    const ranked = [...latest, ...older].map(({ lease: { id, phase } }, index) => {
+    const ranked = [...latest, ...older].map(({ lease: { id, phase }, job }, index) => {
       if (phase === 'asks' || phase === 'runs') return { id, rank: 0 }
-      const job = jobOf(id)
       const count = addCount(counts, (sizes.get(job) ?? 0) > SMALL_JOB_IDS ? job : '', 1)
       return { id, rank: index < LATEST_LEASES ? 1 : 1 + count }
     })
