@@ -1,3 +1,3 @@
 /** The version of the package. It is copied from `package.json`, because a bundled program cannot read that file. */
 
-export const VERSION = '1.8.1'
+export const VERSION = '2.0.0'
