@@ -5,29 +5,10 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { commitOf, isInHistory } from '../../harness/releases.js'
+import { isInHistory } from '../../harness/releases.js'
 import { type CodeBlock, codeBlocks } from '../support/docs/code-blocks.js'
 import { BuiltPackage } from '../support/package/built-package.js'
-
-interface Edit {
-  /** The upgrade step in `CHANGELOG.md` that asks for this edit. */
-  readonly step: string
-  /** A page or an example of the release. */
-  readonly file: string
-  readonly from: string
-  readonly to: string
-}
-
-const RELEASE = '1.8.1'
-/** All changes that the programs need. An edit without an upgrade step would hide a break. */
-const EDITS: readonly Edit[] = [
-  ...['a', 'b', 'node'].map((node) => ({
-    step: "Pass `{ name: 'default' }`",
-    file: 'docs/guide/socket-io.md',
-    from: `createAdapter(${node})`,
-    to: `createAdapter(${node}, { name: 'default' })`,
-  })),
-]
+import { applyUpgradeSteps, extractPrograms, RELEASE } from '../support/package/released-programs.js'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const COMPILER = join(ROOT, 'node_modules/tsc/bin/tsc')
@@ -43,14 +24,6 @@ const COMPILER_OPTIONS = {
   skipLibCheck: true,
   noEmit: true,
 }
-/** The examples and the globals of the guides import these entry points by relative paths into `src`. */
-const ENTRY_POINTS = {
-  src: 'shoal',
-  'src/http': 'shoal/http',
-  'src/keyed': 'shoal/keyed',
-  'src/nestjs': 'shoal/nestjs',
-  'src/testing': 'shoal/testing',
-}
 /** This example is a project with its own dependencies and compiler options. */
 const SHOP = 'examples/shop'
 /** The guide to databases imports ORMs that the root package does not install. */
@@ -63,32 +36,18 @@ function fileOf({ at }: CodeBlock): string {
 
 /** Extracts the manual and the examples into a project, applies the edits, and writes each code block to a file. */
 async function extract(folder: string): Promise<CodeBlock[]> {
-  const paths = ['docs', 'examples', 'README.md', 'test/support/guide-globals.ts']
   await mkdir(folder)
-  await run('git', ['archive', '--output', join(folder, 'release.tar'), commitOf(RELEASE), ...paths], { cwd: ROOT })
-  await run('tar', ['-xf', 'release.tar'], { cwd: folder })
+  await extractPrograms(folder)
+  await applyUpgradeSteps(folder)
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
-  await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
   const config = { compilerOptions: COMPILER_OPTIONS, include: ['*.mts', 'examples', 'test'], exclude: [SHOP] }
   await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(config))
-  for (const [path, name] of Object.entries(ENTRY_POINTS)) {
-    await mkdir(join(folder, path), { recursive: true })
-    await writeFile(join(folder, path, 'index.ts'), `export * from '${name}'\n`)
-  }
-  for (const edit of EDITS) await applyEdit(folder, edit)
 
   const docs = readdirSync(join(folder, 'docs'), { recursive: true, encoding: 'utf8' }).map((path) => `docs/${path}`)
   const pages = ['README.md', ...docs.filter((path) => path.endsWith('.md')).sort()]
   const blocks = pages.flatMap((page) => codeBlocks(page, readFileSync(join(folder, page), 'utf8')))
   for (const block of blocks) await writeFile(join(folder, fileOf(block)), `${block.code}\nexport {}\n`)
   return blocks
-}
-
-async function applyEdit(folder: string, { step, file, from, to }: Edit): Promise<void> {
-  const text = readFileSync(join(folder, file), 'utf8')
-  if (!readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8').includes(step)) throw new Error(`no upgrade step says: ${step}`)
-  if (!text.includes(from)) throw new Error(`${file} does not contain: ${from}`)
-  await writeFile(join(folder, file), text.replaceAll(from, to))
 }
 
 describe.skipIf(!isInHistory(RELEASE))(`the manual of ${RELEASE} with the built package`, () => {

@@ -63,6 +63,7 @@ export const MOSTLY_WAITING: string[] = [
 /** These files have real deadlines under a heavy load of their own, so each gets the machine to itself. */
 export const ALONE: string[] = [
   'test/process/*/{auction,example-shop,gateway-restart,shop-map,shop-postgres,stopped-under-load}.full.test.ts',
+  'test/interop/released-examples.full.test.ts',
 ]
 
 /**
@@ -78,6 +79,8 @@ export const RELEASE_ONLY: string[] = [
   'test/integration/*/{http-observed-bodies,node-signals,rpc-flood,stream-integrity}.full.test.ts',
   'test/process/*/{example-shop,kill-under-load,rolling-replacement,rolling-restart,rpc-counts,shop-map}.full.test.ts',
   'test/process/package/nestjs.full.test.ts',
+  // This file deploys whole applications. The other files in its folder mix the releases for each feature.
+  'test/interop/released-examples.full.test.ts',
   // These long runs check how well a mechanism is tuned, or look for slow leaks.
   'test/interop/alerts.full.test.ts',
   'test/sim/known-weaknesses.full.test.ts',
