@@ -59,7 +59,7 @@ export class Sender {
   constructor(parts: SenderParts) {
     const { clock, memory } = parts
     this.#parts = parts
-    this.#unresponsive = new UnresponsiveNodes(clock, memory)
+    this.#unresponsive = new UnresponsiveNodes(parts.node, clock, memory)
     this.backlogs = new Backlogs(clock, new Deadlines(clock.monotonicMs, clock), memory, (queued, isEvicted) =>
       queued.stored.inContext(() => this.#sendQueued(queued, isEvicted)),
     )

@@ -1,6 +1,7 @@
 /**
  * Keeps a stalled or partitioned node from delaying `publish`. A node that has not replied within a second is marked
  * unresponsive, and its replies are not awaited until one of its calls settles. The calls themselves continue.
+ * The publisher's own node gets that second from its last reply, because a burst blocks the loop that must accept it.
  * A fast publisher can fill its heap with calls within that second, so this file also counts the memory of pending calls.
  */
 import type { Clock } from '../../base/clock.js'
@@ -11,6 +12,7 @@ import { type EventMemory, LOW_MEMORY_BYTES, PENDING_EVENTS } from '../event-mem
 const REPLY_TIMEOUT_MS = 1_000
 
 export class UnresponsiveNodes {
+  readonly #ownNode: string
   readonly #now: () => number
   readonly #deadlines: Deadlines
   readonly #nodes = new Set<string>()
@@ -18,7 +20,8 @@ export class UnresponsiveNodes {
   readonly #pendingBytes = new Map<string, number>()
   readonly #repliedAt = new Map<string, number>()
 
-  constructor(clock: Clock, memory: EventMemory) {
+  constructor(ownNode: string, clock: Clock, memory: EventMemory) {
+    this.#ownNode = ownNode
     this.#memory = memory
     this.#now = clock.monotonicMs
     this.#deadlines = new Deadlines(clock.monotonicMs, clock)
@@ -57,9 +60,14 @@ export class UnresponsiveNodes {
         this.#nodes.add(node)
         resolve(undefined)
       }
-      const deadline: Expiring = {
+      const deadline: Expiring & { deadlineAt: number } = {
         deadlineAt: this.#now() + REPLY_TIMEOUT_MS,
-        expire: markUnresponsive,
+        expire: () => {
+          const repliedAt = node === this.#ownNode ? this.#repliedAt.get(node) : undefined
+          if (repliedAt === undefined || repliedAt + REPLY_TIMEOUT_MS <= deadline.deadlineAt) return markUnresponsive()
+          deadline.deadlineAt = repliedAt + REPLY_TIMEOUT_MS
+          this.#deadlines.add(deadline)
+        },
         close: markUnresponsive,
         before: undefined,
         after: undefined,

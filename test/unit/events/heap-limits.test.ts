@@ -81,7 +81,7 @@ it('evicts from the longest queue when all queues together are at their limit', 
 })
 
 it('limits pending calls to a quarter of the heap limit, except for nodes with few pending calls', () => {
-  const nodes = new UnresponsiveNodes(systemClock, { budget: newBudget(128), isLow: () => false })
+  const nodes = new UnresponsiveNodes('publisher', systemClock, { budget: newBudget(128), isLow: () => false })
   onTestFinished(() => nodes.close())
   void nodes.wait('stalled', never, 31 * MIB)
   void nodes.wait('healthy', never, 10_000)
