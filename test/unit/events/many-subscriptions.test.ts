@@ -131,3 +131,10 @@ it.each(['close', 'shutdown'] as const)('rejects a subscription after %s, and re
   await net.advance(100)
   expect(faults).toEqual([])
 })
+
+it('shows the last subscription in inspect() as soon as it has resolved', async () => {
+  await subscribeAll(100)
+  await net.settled()
+  await subscribeAll(3, 'late')
+  expect(JSON.stringify(web.inspect())).toContain('late.2')
+})
