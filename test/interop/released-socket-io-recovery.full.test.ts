@@ -12,10 +12,11 @@ describe.each(WIRE_RELEASES)('a cluster of release %s and this version', (releas
     const options = { cluster: 'mixed', bind: '127.0.0.1:0' }
     const oldNode = await released.createNode(options)
     const newNode = await createNode({ ...options, seeds: [oldNode.address] })
-    // The released server has no name, as before an upgrade.
+    // A server of 1.x has no name, as before an upgrade. Later releases require a name.
+    const adapterOptions = release.startsWith('1.') ? ({} as never) : { name: 'default' }
     const oldServers = new SocketIoServers({
       Server,
-      createAdapter: (node) => released.createAdapter(node, {} as never),
+      createAdapter: (node) => released.createAdapter(node, adapterOptions),
     })
     const newServers = new SocketIoServers()
     onTestFinished(async () => {
