@@ -187,7 +187,7 @@ async function provide(service: string): Promise<void> {
  */
 async function quiet(limitMs: number): Promise<boolean> {
   const limitAt = machineMs() + limitMs
-  for (let idlePolls = 0; idlePolls < 5; ) {
+  for (let idlePolls = 0; idlePolls < 5;) {
     const { rumours, userMessages } = started().inspect().membership.queued
     idlePolls = rumours + userMessages === 0 ? idlePolls + 1 : 0
     if (machineMs() > limitAt) return false

@@ -35,7 +35,7 @@ async function make(source: string, folder: string): Promise<void> {
     outDir: folder,
     format: ['esm'],
     outExtension: () => ({ js: '.mjs' }),
-    target: 'node20',
+    target: 'node26',
     // These packages require modules at run time, which fails in an ESM bundle.
     external: [/^@opentelemetry/, /^@nestjs/, 'reflect-metadata', 'pg'],
     splitting: false,

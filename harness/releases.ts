@@ -93,7 +93,7 @@ async function bundleSource(entryPoints: readonly string[], folder: string): Pro
     outDir: folder,
     format: ['esm'],
     outExtension: () => ({ js: '.mjs' }),
-    target: 'node20',
+    target: 'node26',
     splitting: false,
     silent: true,
   })

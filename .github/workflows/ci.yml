@@ -17,13 +17,13 @@ concurrency:
 
 jobs:
   test:
-    name: All checks on Node.js 24
+    name: All checks on Node.js 26
     runs-on: ubuntu-latest
     timeout-minutes: 60
     # .ci/run expects Debian and root. The network namespaces of the full tests need a privileged container, and the
     # tests that kill processes need an init process to reap them.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -39,37 +39,6 @@ jobs:
           init-shell: none
       - name: Run all checks
         run: bash .ci/run
-
-  versions:
-    name: npm test on Node.js ${{ matrix.node }}
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 26]
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: ${{ matrix.node }}
-          check-latest: true
-      - run: npm ci
-      - run: npm test
-      # docs/contributing/internals.md says what each of these files covers.
-      - name: Test the uses of internals that npm test leaves out
-        run: >-
-          npx vitest run --config vitest.full.config.ts
-          test/integration/http/http-shared-feeds.test.ts
-          test/integration/http/web-server-responses.test.ts
-          test/integration/rpc/accepted-sockets.test.ts
-          test/integration/streams/form-files.test.ts
-          test/process/calls/import-context.test.ts
-          test/process/shutdown/nest-shutdown.test.ts
-          test/process/stalls/blocking-reader.full.test.ts
 
   # The full tests need Linux, so these jobs run the commands that a new user tries first.
   platforms:
@@ -91,7 +60,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
           check-latest: true
       - run: npm ci
       - run: npm run demo

@@ -27,7 +27,6 @@ export interface Features {
 }
 
 export const NATS_NEEDS: PeerRequirements = {
-  nodeMajor: 22,
   linux: true, // The broker is started through `setpriv`.
   npm: { folder: 'nats', packages: ['@nats-io/transport-node'] },
   program: { command: 'nats-server', versionArgs: ['--version'], debian: 'nats-server' },
@@ -83,7 +82,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
     },
     {
       name: 'Moleculer',
-      needs: { nodeMajor: 22, npm: { folder: 'moleculer', packages: ['moleculer'] } },
+      needs: { npm: { folder: 'moleculer', packages: ['moleculer'] } },
       parts: ECHO,
       features: {
         format: 'JSON',
@@ -118,7 +117,7 @@ export function callPeers(library: string, runId: string): readonly CallPeer[] {
     },
     {
       name: 'HTTP',
-      needs: { nodeMajor: 22, npm: { folder: 'http', packages: ['undici'] } },
+      needs: { npm: { folder: 'http', packages: ['undici'] } },
       parts: { ...ECHO, production: 'all', streams: ['download', 'upload'] },
       features: { ...jsonOverTls, metrics: 'none', discovery: 'none' },
       launch: () => nodeProgram('http/http.mjs'),

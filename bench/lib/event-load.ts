@@ -40,7 +40,7 @@ export class Subscribers {
 /** Waits until every topic has the expected number of subscribers. Each check publishes one event. */
 export async function waitForSubscribers(node: ShoalNode, { topics, receivers }: EventLoad): Promise<void> {
   const limitAt = machineMs() + SUBSCRIBE_LIMIT_MS
-  for (let topic = 0; topic < topics; ) {
+  for (let topic = 0; topic < topics;) {
     const taken = await node.publish(`topic.${topic}`, machineMs())
     if (taken === receivers) topic++
     else if (machineMs() > limitAt) throw new Error(`topic ${topic} has ${taken} subscribers instead of ${receivers}`)

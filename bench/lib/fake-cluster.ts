@@ -110,7 +110,7 @@ export class FakeCluster {
     this.#sockets.add(socket)
     socket.on('close', () => this.#sockets.delete(socket))
     socket.on('error', () => socket.destroy())
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.streamBytes += chunk.length
       const result = decoder.push(chunk)
       const reply = 'message' in result ? this.#replyTo(result.message) : undefined

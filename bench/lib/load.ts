@@ -154,7 +154,7 @@ export async function runAtFixedRate(
   const startedAt = machineMs()
   const pending: Promise<void>[] = []
   const total = Math.floor((perSecond * durationMs) / 1e3)
-  for (let made = 0; made < total; ) {
+  for (let made = 0; made < total;) {
     // The first call is due at once, and each further call one period later.
     const due = Math.min(total, Math.floor(((machineMs() - startedAt) * perSecond) / 1e3) + 1)
     for (; made < due; made++) pending.push(make((made * 1e3) / perSecond))

@@ -5,14 +5,7 @@
 import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 
 export type CallPartName =
-  | 'production'
-  | 'container'
-  | 'documents'
-  | 'minimal'
-  | 'large'
-  | 'streams'
-  | 'fan-out'
-  | 'local'
+  'production' | 'container' | 'documents' | 'minimal' | 'large' | 'streams' | 'fan-out' | 'local'
 
 export interface CallPart {
   readonly table: string

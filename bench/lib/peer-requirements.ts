@@ -15,8 +15,6 @@ const INSTALL_TIMEOUT_MS = 600_000
 export interface PeerRequirements {
   /** Set if the peer runs only on Linux. Debian packages imply this requirement. */
   readonly linux?: true
-  /** The oldest major version of Node.js that the peer's packages support. */
-  readonly nodeMajor?: number
   /** The folder that holds the peer's package.json, and the packages whose versions are printed. */
   readonly npm?: { readonly folder: string; readonly packages: readonly string[] }
   /** A development dependency of shoal, whose version is printed. */
@@ -34,8 +32,7 @@ export interface PeerRequirements {
 }
 
 export type Readiness =
-  | { readonly ready: true; readonly versions: string }
-  | { readonly ready: false; readonly reason: string }
+  { readonly ready: true; readonly versions: string } | { readonly ready: false; readonly reason: string }
 
 export interface InstallOptions {
   /** Whether Debian packages may be installed, which requires root. */
@@ -44,11 +41,8 @@ export interface InstallOptions {
 }
 
 export async function prepare(needs: PeerRequirements, options: InstallOptions): Promise<Readiness> {
-  const { linux, nodeMajor = 0, npm, devDependency, program, debian, build } = needs
+  const { linux, npm, devDependency, program, debian, build } = needs
   if ((linux || debian !== undefined) && process.platform !== 'linux') return { ready: false, reason: 'it needs Linux' }
-  if (Number.parseInt(process.versions.node, 10) < nodeMajor) {
-    return { ready: false, reason: `it needs Node.js ${nodeMajor} or newer, but this is ${process.versions.node}` }
-  }
   try {
     const versions: string[] = []
     if (npm !== undefined) versions.push(...(await prepareNpm(npm, options)))

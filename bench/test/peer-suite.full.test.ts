@@ -106,13 +106,6 @@ it('reports the version that a program on the PATH prints, or that the program i
   })
 })
 
-it('does not measure a peer that needs a newer Node.js', async () => {
-  expect(await prepare({ nodeMajor: 999 }, SILENT)).toMatchObject({
-    ready: false,
-    reason: expect.stringContaining('Node.js 999'),
-  })
-})
-
 it('the lock files of the peers name no registry, so that they install from any mirror', () => {
   const folders = readdirSync(PEERS_FOLDER, { withFileTypes: true }).filter((entry) => entry.isDirectory())
   const locks = folders

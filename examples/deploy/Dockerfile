@@ -1,5 +1,5 @@
 # Build from the root of this repository: docker compose -f examples/deploy/compose.yaml up --build
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 COPY package.json package-lock.json tsconfig.json ./
 RUN npm ci --include=dev --ignore-scripts

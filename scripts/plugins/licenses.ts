@@ -8,6 +8,8 @@ const BUNDLED = [
   '@dagrejs/graphlib',
   '@fastify/busboy',
   '@msgpack/msgpack',
+  'content-disposition',
+  'content-type',
   'dotenv',
   'is-network-error',
   'p-retry',

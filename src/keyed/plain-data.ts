@@ -29,7 +29,7 @@ class DeeplyFrozen extends Stamp {
  * Returns a deeply frozen copy, which shares the parts that an earlier call has returned. The argument stays mutable,
  * because it can belong to a local caller. Throws INVALID_ARGUMENT for anything but plain data. The format
  * `json` also refuses a bigint, and `undefined` in an array. With `isOwned`, nobody else has the objects in `state`, so
- * they are frozen without a copy, which is several times faster on Node.js 20.
+ * they are frozen without a copy.
  */
 export function frozenCopy<State>(state: State, format: Format = 'plain', isOwned: boolean = false): State {
   const ancestors: object[] = []

@@ -173,7 +173,7 @@ export class Arbiter {
 
 /** Awaits the promise that `latest` returns, and repeats if another promise has replaced it in the meantime. */
 export async function untilLatest(latest: () => Promise<unknown>): Promise<void> {
-  for (let awaited: unknown; awaited !== latest(); ) {
+  for (let awaited: unknown; awaited !== latest();) {
     awaited = latest()
     await awaited
   }

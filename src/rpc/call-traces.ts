@@ -24,7 +24,7 @@ export interface CallTrace {
   /** Whether every instance is called (`callCbAll`). */
   readonly all: boolean
   /** The headers that will be sent. */
-  readonly headers: Headers
+  readonly headers: Readonly<Record<string, string>>
   /** The nodes tried so far, in order. */
   readonly nodes: readonly string[]
   /**
@@ -52,15 +52,15 @@ export interface ServeTrace {
   readonly cast: boolean
   readonly stream: boolean
   readonly caller: CallerIdentity
-  readonly headers: Headers
+  readonly headers: Readonly<Record<string, string>>
   /** The result, or `undefined` for a stream. It is present in the events after the call has ended. */
   readonly result?: unknown
   /** The error that the caller receives. It is present from the `error` event on. */
   readonly error?: unknown
 }
 
-export const callChannel: TracingChannel<unknown, CallTrace> = tracingChannel('shoal:rpc:call')
-export const serveChannel: TracingChannel<unknown, ServeTrace> = tracingChannel('shoal:rpc:serve')
+export const callChannel: TracingChannel<CallTrace> = tracingChannel('shoal:rpc:call')
+export const serveChannel: TracingChannel<ServeTrace> = tracingChannel('shoal:rpc:serve')
 
 export function traceCall(trace: TracedCall, make: MakeCall): Promise<unknown> {
   return callChannel.tracePromise(() => {

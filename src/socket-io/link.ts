@@ -88,10 +88,10 @@ export class Link {
    * when nothing is left to send.
    */
   async *frames(signal: AbortSignal): AsyncGenerator<Frame> {
-    for (let next = 0; ; ) {
+    for (let next = 0; ;) {
       const first = Math.max(next, this.#first)
       let end = first - this.#first
-      for (let bytes = 0; end < this.#buffer.length && bytes < FRAME_BYTES; )
+      for (let bytes = 0; end < this.#buffer.length && bytes < FRAME_BYTES;)
         bytes += this.#buffer[end++]?.text.length ?? 0
       next = this.#first + end
       if (next > first || this.#unackedBytes >= FRAME_BYTES) {

@@ -112,7 +112,7 @@ export class VirtualTime implements TimeSource {
   }
 
   #at(ms: number): number {
-    const delayMs = ms > 0 ? ms : 0 // This also maps NaN to 0.
+    const delayMs = Math.max(ms || 0, 0) // This also maps NaN to 0.
     return Math.ceil((this.#queue.now + delayMs) * TICKS_PER_MS) / TICKS_PER_MS
   }
 

@@ -4,7 +4,7 @@ set -euo pipefail
 
 programs() {
   micromamba create -y -q -p "$PWD/programs" --override-channels -c conda-forge \
-    nodejs=24 kubernetes-{server,node,client}=1.34 etcd coredns docker-compose=2
+    nodejs=26 kubernetes-{server,node,client}=1.34 etcd coredns docker-compose=2
 }
 
 debian() {
@@ -37,7 +37,7 @@ kernel() {
   (cd ram && find . | bin/busybox cpio -o -H newc) >initrd
 }
 
-# The guest cannot pull images. These files stand in for node:24-slim and for the pause image of Kubernetes.
+# The guest cannot pull images. These files stand in for node:26-slim and for the pause image of Kubernetes.
 images() {
   mkdir -p images/pause images/node/{bin,etc,tmp,root,home/node,usr/bin,usr/local/{bin,lib}}
   cp debian/bin/busybox images/pause

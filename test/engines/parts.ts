@@ -46,7 +46,7 @@ const buildOnce = (image: string, folder: string): Promise<string> =>
   guest(`docker image inspect ${image} &>/dev/null || docker build -t ${image} /srv/${folder}`)
 
 async function buildGuideImage(): Promise<void> {
-  await buildOnce('node:24-slim', 'base-image')
+  await buildOnce('node:26-slim', 'base-image')
   await buildOnce(IMAGE, 'shop')
 }
 
@@ -168,7 +168,7 @@ async function checkKubernetes(): Promise<string> {
 }
 
 async function checkCompose(): Promise<string> {
-  await buildOnce('node:24-slim', 'base-image')
+  await buildOnce('node:26-slim', 'base-image')
   // Debian 12 has no buildx. The classic builder reuses layers only if it builds one service after the other.
   await guest(`DOCKER_BUILDKIT=0 ${COMPOSE} build greeter`)
   await guest(`DOCKER_BUILDKIT=0 ${COMPOSE} up --build --detach`)

@@ -2,7 +2,7 @@
  * `npm run test:engines [-- PART...]` runs the deployment guides on real Docker, Kubernetes and systemd in a QEMU guest.
  * This file does the steps that download something, and then starts `check.ts` without a network.
  *
- * The guest has no outside network, so a minimal image with Node.js 24 stands in for `node:24-slim`. The Compose build
+ * The guest has no outside network, so a minimal image with Node.js 26 stands in for `node:26-slim`. The Compose build
  * uses a reduced `package.json`, and the systemd unit gets an added health port.
  */
 import { execFileSync, spawnSync } from 'node:child_process'

@@ -105,7 +105,7 @@ export function reduce(failure: Failure): Failure {
   // A failure that a plain replay does not reproduce, such as one of memory, is returned unreduced.
   if (error === undefined) return failure
   for (let size = Math.ceil(steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let at = 0; at < steps.length; ) {
+    for (let at = 0; at < steps.length;) {
       const fewer = [...steps.slice(0, at), ...steps.slice(at + size)]
       const outcome = replay({ ...failure, steps: fewer })
       if (outcome === undefined) at += size

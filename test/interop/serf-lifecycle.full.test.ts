@@ -227,7 +227,7 @@ describe.skipIf(missing !== undefined).concurrent.each(KINDS)('with $kind', ({ n
     expect(watcher.member('mover')?.address).toBe(address)
   })
 
-  it.sequential('no agent has logged a protocol error or a spurious event about the watcher', () => {
+  it('no agent has logged a protocol error or a spurious event about the watcher', { concurrent: false }, () => {
     for (const agent of steady) {
       expect(agent.eventsOf('watcher'), agent.name).toEqual(['join', 'update'])
     }

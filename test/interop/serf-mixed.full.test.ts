@@ -112,7 +112,7 @@ describe.skipIf(missing !== undefined).concurrent('nodes among serf agents', () 
     expect(userMessageTypes(cluster)).toEqual(['Join'])
   })
 
-  it.sequential('then all nodes leave, and every agent has seen each of them leave', async () => {
+  it('then all nodes leave, and every agent has seen each of them leave', { concurrent: false }, async () => {
     const names = nodes.map(({ name }) => name)
     await expectLeaves(cluster, names, () => Promise.all(nodes.map((node) => node.leave())))
     for (const agent of cluster.agents) {
@@ -171,7 +171,7 @@ describe.skipIf(missing !== undefined).concurrent('memberships among serf agents
     expectStable(cluster, names)
   })
 
-  it.sequential('then all memberships leave, and every agent has seen each of them leave', async () => {
+  it('then all memberships leave, and every agent has seen each of them leave', { concurrent: false }, async () => {
     const names = open.map(({ name }) => name)
     await expectLeaves(cluster, names, async () => {
       const results = await Promise.all(open.map((membership) => membership.leave(60_000)))

@@ -1,5 +1,5 @@
 /** Generates clusters with known faults, and checks that no line of `shoal doctor` contradicts another or the faults. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { diagnose } from '../../src/cli/doctor/diagnosis.js'
 import type { Check, Finding } from '../../src/cli/doctor/finding.js'
@@ -111,11 +111,11 @@ function findingsOf(nodes: readonly Node[]): Finding[] {
   return diagnose(probes, 'shop', instances)
 }
 
-function forAll(
+async function forAll(
   conditions: readonly Condition[],
   check: (nodes: readonly Node[], findings: readonly Finding[]) => void,
-): void {
-  fc.assert(
+): Promise<void> {
+  await fc.assert(
     fc.property(clusters(conditions), (nodes) => check(nodes, findingsOf(nodes))),
     { numRuns: 150, seed: 1 },
   )
@@ -124,8 +124,8 @@ function forAll(
 const ALL = Object.keys(CONDITIONS) as Condition[]
 const GENERAL_CLAIM = /\b(every|all|no) (live |other )?(nodes?|process|event loop|clocks)\b(?! reported)/
 
-it('makes no claim about all nodes without excepting each node for which the claim is false or unknown', () => {
-  forAll(ALL, (nodes, findings) => {
+it('makes no claim about all nodes without excepting each node for which the claim is false or unknown', async () => {
+  await forAll(ALL, (nodes, findings) => {
     const claims = findings.filter(({ ok, text }) => ok && GENERAL_CLAIM.test(text))
     for (const node of nodes) {
       const doubtful: readonly Check[] = CONDITIONS[node.condition][1]
@@ -135,39 +135,39 @@ it('makes no claim about all nodes without excepting each node for which the cla
   })
 })
 
-it('marks neither calls, event loops nor services as ok while a live member does not answer', () => {
-  forAll(ALL, (nodes, findings) => {
+it('marks neither calls, event loops nor services as ok while a live member does not answer', async () => {
+  await forAll(ALL, (nodes, findings) => {
     if (nodes.every((node) => answers(node) || node.state === 'dead')) return
     const plainOk = findings.filter(({ ok, remark, text }) => ok && !remark && !text.startsWith('not checked'))
     expect(plainOk.filter(({ check }) => ['addresses', 'calls', 'loops', 'services'].includes(check))).toEqual([])
   })
 })
 
-it('does not say that a process has died if it is evidently running, even if it is a seed', () => {
-  forAll(ALL, (nodes, findings) => {
+it('does not say that a process has died if it is evidently running, even if it is a seed', async () => {
+  await forAll(ALL, (nodes, findings) => {
     const deaths = findings.filter(({ text }) => /\b(died|dead since)\b/.test(text) && !GENERAL_CLAIM.test(text))
     for (const { name } of nodes.filter(isRunning))
       for (const { text } of deaths) expect(text).not.toContain(`'${name}'`)
   })
 })
 
-it('does not deny deaths that it reports or cannot check', () => {
-  forAll(ALL, (_nodes, findings) => {
+it('does not deny deaths that it reports or cannot check', async () => {
+  await forAll(ALL, (_nodes, findings) => {
     const denials = findings.filter(({ check, text }) => check === 'deaths' && GENERAL_CLAIM.test(text))
     if (findings.some(({ text }) => /' (has just )?died|deaths .* cannot be checked/.test(text)))
       expect(denials).toEqual([])
   })
 })
 
-it('does not ask for a client certificate if only the certificates of the nodes have expired', () => {
-  forAll(['certificateExpired'], (_nodes, findings) => {
+it('does not ask for a client certificate if only the certificates of the nodes have expired', async () => {
+  await forAll(['certificateExpired'], (_nodes, findings) => {
     expect(findings.filter(({ text }) => /--cert|certificate that the nodes accept/.test(text))).toEqual([])
     expect(findings).toContainEqual(expect.objectContaining({ check: 'certificates', ok: false }))
   })
 })
 
-it('vouches for all nodes of a healthy cluster without exceptions, however they are spread over zones', () => {
-  forAll(['healthy'], (_nodes, findings) => {
+it('vouches for all nodes of a healthy cluster without exceptions, however they are spread over zones', async () => {
+  await forAll(['healthy'], (_nodes, findings) => {
     expect(findings.filter(({ ok, text }) => !ok || /'n\d'.*other node/.test(text))).toEqual([])
     const vouched = findings.filter(({ text }) => GENERAL_CLAIM.test(text)).map(({ check }) => check)
     expect(vouched.sort()).toEqual([...NEED_GOSSIP].sort())

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { concatBytes } from '../../src/base/bytes.js'
 import { randomInt, seededRandom } from '../../src/base/random.js'
@@ -11,8 +11,8 @@ describe('arbitrary bytes', () => {
   const key = fc.constantFrom(16, 24, 32).chain((length) => fc.uint8Array({ minLength: length, maxLength: length }))
   const label = fc.string({ unit: 'grapheme', maxLength: 20 })
 
-  test('decrypt with the key and label that encrypted them, and with no other', () => {
-    fc.assert(
+  test('decrypt with the key and label that encrypted them, and with no other', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 2_000 }), key, key, label, (plain, one, other, name) => {
         fc.pre(toHex(one) !== toHex(other))
         const packet = encryptedEnvelope(name, one).wrapPacket(plain)

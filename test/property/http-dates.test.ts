@@ -1,5 +1,5 @@
 /** Compares the gateway's parser of dates with that of `Date`. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { parseJsonScalar } from '../../src/http/values.js'
 
@@ -15,9 +15,9 @@ const seconds = joined(':', digits(61), optional(fraction))
 const time = joined(fc.constantFrom('T', 't'), digits(25), ':', digits(61), optional(seconds), zone)
 const dates = joined(digits(9_999, 4), '-', digits(13), '-', digits(32), optional(time))
 
-it('a text gives the same time as with Date, unless its day is not in its month', () => {
+it('a text gives the same time as with Date, unless its day is not in its month', async () => {
   const counts = { valid: 0, invalid: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(dates, (text) => {
       const day = Number(text.slice(8, 10))
       const isValid = !Number.isNaN(Date.parse(text)) && (day <= 28 || new Date(text.slice(0, 10)).getUTCDate() === day)

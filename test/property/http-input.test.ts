@@ -4,7 +4,7 @@
  *
  * The values that a URL cannot express are generated only for bodies. The last test shows what happens to them in a URL.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import createClient, { createQuerySerializer } from 'openapi-fetch'
 import qs from 'qs'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -161,11 +161,11 @@ async function send(echo: Echo, verb: string, path: string, value: unknown): Pro
 }
 
 it.each(seeds(4))('the handler receives exactly the value that a generated client sent (seed %i)', async (seed) => {
-  const samples = fc.sample(routes, { seed, numRuns: 40 })
+  const samples = await fc.sample(routes, { seed, numRuns: 40 })
   const inputs = samples.map(({ verb, input }, at) => [`${verb} /route${at}/:id`, input.schema])
   const echo = await startEcho(net, Object.fromEntries(inputs))
   for (const [at, { verb, input }] of samples.entries())
-    for (const value of fc.sample(input.values, { seed, numRuns: 4 })) {
+    for (const value of await fc.sample(input.values, { seed, numRuns: 4 })) {
       const status = await send(echo, verb, `/route${at}/{id}`, value)
       expect([status, echo.received.pop()], `${verb} /route${at} with seed ${seed}`).toEqual([204, value])
     }

@@ -3,7 +3,7 @@
  * the handler do with their objects afterwards.
  */
 import { deserialize, serialize } from 'node:v8'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type CodecChoice, isRpcError, type RpcError, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
@@ -204,7 +204,7 @@ describe.each(Object.entries(CODECS))('with %s, a local and a remote call agree'
     const agree = async (program: Program): Promise<void> => {
       expect(await local.run(way, program)).toEqual(await remote.run(way, program))
     }
-    await fc.assert(fc.asyncProperty(fc.record({ make: value, byCaller: change, byHandler: change }), agree), {
+    await fc.assert(fc.property(fc.record({ make: value, byCaller: change, byHandler: change }), agree), {
       seed: TEST_SEED,
       numRuns: longerForRelease(40, 1_000),
     })

@@ -1,5 +1,5 @@
 /** Checks the ledger against a model, and real nodes against the rule that every account returns to zero. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { budgetOf, type Cache } from '../../src/base/memory-budget.js'
 import { randomInt, seededRandom } from '../../src/base/random.js'
@@ -20,9 +20,9 @@ describe('the ledger', () => {
     fc.record({ type: fc.constant('release'), index: fc.nat() }),
   )
 
-  it('bounds work and caches, admits an empty account, and returns to zero in any order of releases', () => {
+  it('bounds work and caches, admits an empty account, and returns to zero in any order of releases', async () => {
     const seen = { refusals: 0, evictions: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 50, maxLength: 300 }), (steps) => {
         const budget = newBudget(64, 96)
         const releases: (() => void)[] = []

@@ -3,7 +3,7 @@
  * network loses, duplicates and reorders messages. After final rounds of hash checks, every node's view must match the
  * owners' records.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type Random, randomInt, seededRandom, shuffle } from '../../src/base/random.js'
 import { makeBootId } from '../../src/registry/records/boot-id.js'
@@ -191,8 +191,8 @@ function viewOf(registry: Registry, node: string): unknown {
   return instances.sort((a, b) => (a.service < b.service ? -1 : 1))
 }
 
-test("every registry converges to the owners' records after random changes, restarts and message loss", () => {
-  fc.assert(
+test("every registry converges to the owners' records after random changes, restarts and message loss", async () => {
+  await fc.assert(
     fc.property(steps, fc.integer(), fc.constantFrom(0, 0.3, 0.9, 1), (script, seed, lossRate) => {
       const cluster = new SimulatedCluster(seed, lossRate)
       for (const step of script) cluster.step(step)

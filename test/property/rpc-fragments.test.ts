@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { Reassembly } from '../../src/rpc/channel/reassembly.js'
 import { FrameKind, FrameReader, MORE_FLAG } from '../../src/rpc/wire/frame.js'
@@ -36,9 +36,9 @@ function text(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
 }
 
-it(`messages arrive intact and streams in order under any fragmentation and interleaving (SEED=${seed})`, () => {
+it(`messages arrive intact and streams in order under any fragmentation and interleaving (SEED=${seed})`, async () => {
   let cutCount = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 24 }), fc.integer({ min: 700, max: 90_000 }), (steps, chunk) => {
       const link = new ManualLink()
       const writer = writerTo(link, { flusher: link.flusher })

@@ -1,5 +1,5 @@
 /** Messages with shared descriptions decode to the records that were sent, and damaged ones decode to valid records. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { decodeMessage, encodeMessage } from '../../src/registry/records/codec.js'
 import type { RecordSet } from '../../src/registry/records/messages.js'
@@ -51,16 +51,16 @@ const anySets: fc.Arbitrary<RecordSet[]> = fc
     }),
   )
 
-it('records with shared descriptions round-trip, and take no more bytes than full records', () => {
+it('records with shared descriptions round-trip, and take no more bytes than full records', async () => {
   const roundTrips = fc.property(anySets, (sets) => {
     const bytes = encodeMessage({ kind: 'records', sets, isShared: true })
     expect(decodeMessage(bytes)).toEqual({ kind: 'records', sets })
     expect(bytes.length).toBeLessThanOrEqual(encodeMessage({ kind: 'records', sets }).length)
   })
-  fc.assert(roundTrips, { numRuns: 500 })
+  await fc.assert(roundTrips, { numRuns: 500 })
 })
 
-it('a damaged message with references is dropped, or yields records that are also valid as full records', () => {
+it('a damaged message with references is dropped, or yields records that are also valid as full records', async () => {
   const anyDamage = fc.array(fc.tuple(fc.nat(), fc.oneof(fc.nat(12), fc.nat(255))), { minLength: 1, maxLength: 3 })
   const staysValid = fc.property(anySets, anyDamage, (sets, damage) => {
     const bytes = encodeMessage({ kind: 'records', sets, isShared: true })
@@ -68,5 +68,5 @@ it('a damaged message with references is dropped, or yields records that are als
     const message = decodeMessage(bytes)
     if (message !== undefined) expect(decodeMessage(encodeMessage(message))).toBeDefined()
   })
-  fc.assert(staysValid, { numRuns: 3_000 })
+  await fc.assert(staysValid, { numRuns: 3_000 })
 })

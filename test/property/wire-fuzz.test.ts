@@ -2,7 +2,7 @@
  * Round-trip properties of the wire format, and bounds on the cost of a packet. Malformed input is fuzzed in
  * `test/fuzz`.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { concatBytes } from '../../src/base/bytes.js'
 import { encodeCompound } from '../../src/membership/wire/compound.js'
@@ -13,8 +13,8 @@ import { compressed, hex, withCrc } from '../support/membership/wire.js'
 import { packetMessage, pushPull } from '../support/membership/wire-arbitraries.js'
 
 describe('any push/pull', () => {
-  test('round-trips when split at any offset, with or without compression', () => {
-    fc.assert(
+  test('round-trips when split at any offset, with or without compression', async () => {
+    await fc.assert(
       fc.property(pushPull, fc.boolean(), fc.nat(), (message, isCompressed, where) => {
         const plain = encodePushPull(message)
         const bytes = isCompressed ? compressed(plain) : plain
@@ -29,8 +29,8 @@ describe('any push/pull', () => {
 })
 
 describe('any packet', () => {
-  test('decodes to its messages in order through any combination of compound, compression and checksum', () => {
-    fc.assert(
+  test('decodes to its messages in order through any combination of compound, compression and checksum', async () => {
+    await fc.assert(
       fc.property(fc.array(packetMessage, { minLength: 1, maxLength: 12 }), (messages) => {
         const compound = encodeCompound(messages.map(encodeMessage))
         for (const packet of [compound, withCrc(compound), compressed(compound), withCrc(compressed(compound))])

@@ -47,7 +47,7 @@ async function prepare({ name, file, runsFromSource }: Simulation): Promise<stri
     outDir: BUNDLE_FOLDER,
     outExtension: () => ({ js: '.mjs' }),
     format: ['esm'],
-    target: 'node22',
+    target: 'node26',
     external: ['tsx'],
     silent: true,
   })

@@ -115,7 +115,7 @@ export async function* chunksOf(body: BodySource, limits: BodyLimits): AsyncGene
     return
   }
   body.on('error', () => {}) // an error also destroys the stream, which the loop reports
-  for (let size = 0; !body.readableEnded; ) {
+  for (let size = 0; !body.readableEnded;) {
     if (body.destroyed) throw incomplete(body)
     const chunk: Buffer | null = body.read()
     size += chunk?.length ?? 0

@@ -81,7 +81,7 @@ function* drain(open: OpenPart[]): Generator<PartHead | Buffer> {
     if (part.headers === undefined && part === open.at(-1)) break // its headers are still arriving
     if (!part.isYielded) yield headOf(part.headers ?? {})
     part.isYielded = true
-    // On Node.js 26, `read` returns only one of the buffered chunks.
+    // `read` returns only one of the buffered chunks.
     for (let chunk: Buffer | null = part.content.read(); chunk !== null; chunk = part.content.read()) yield chunk
   }
   open.splice(0, open.length - 1)

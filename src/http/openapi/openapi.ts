@@ -1,7 +1,6 @@
 /** Generates the OpenAPI 3.1 document for the routes of a gateway. */
 
 import { tryOrUndefined } from '../../base/errors.js'
-import { groupBy } from '../../base/group-by.js'
 import type { JsonSchema } from '../json-schema.js'
 import type { Route } from '../routes.js'
 import { Components } from './components.js'
@@ -22,7 +21,7 @@ export function documentOf(routes: readonly Route[], given: OpenApiInfo): Record
   const info: unknown = tryOrUndefined(() => structuredClone(given)) ?? JSON.parse(JSON.stringify(given))
   const components = new Components()
   const problem = components.add('Problem', PROBLEM)
-  const byName = groupBy(routes, ({ name }) => name)
+  const byName = Map.groupBy(routes, ({ name }) => name)
   const paths: Record<string, object> = {}
   for (const route of routes) {
     const path = `/${route.segments.join('/').replace(/:(\w+)/g, '{$1}')}`

@@ -70,8 +70,7 @@ export type Notice =
 
 /** A request for a decision by one of the user's admission hooks. */
 export type Question =
-  | { readonly kind: 'member'; readonly member: Member }
-  | { readonly kind: 'merge'; readonly merge: MergeRequest }
+  { readonly kind: 'member'; readonly member: Member } | { readonly kind: 'merge'; readonly merge: MergeRequest }
 
 /** Passed to `admitMerge` before two clusters, or a node and a cluster, merge their member lists. */
 export interface MergeRequest {

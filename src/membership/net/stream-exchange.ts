@@ -166,7 +166,7 @@ export function exchangeOver(
       else fail('no-reply', `closed after ${Math.round(openMs)} ms without a reply: ${NO_ANSWER}`)
     })
     let firstByte: number | undefined
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       firstByte ??= chunk[0]
       const decoded = decoder.push(chunk)
       if (!decoded.done) return

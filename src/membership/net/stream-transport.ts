@@ -156,7 +156,7 @@ export class StreamTransport {
       this.#clock.clearTimer(timer)
       if (this.#idleOutgoing.delete(id)) report(isOpen ? 'ended' : 'failed')
     })
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       if (isOpen) return
       const decoded = decoder.push(chunk)
       if (!decoded.done) return
@@ -252,7 +252,7 @@ export class StreamTransport {
       this.#slots.release(id)
       if (this.#idleIncoming.delete(socket) && monitoredBy !== undefined) this.#handlers.connectionLost(monitoredBy)
     })
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       if (handled) {
         monitoredBy = chunk.at(-1) === KEEP_OPEN_BYTE[0] ? joiner : undefined // Any other byte announces a close.
         return

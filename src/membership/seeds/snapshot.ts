@@ -14,8 +14,7 @@ interface SnapshotMember {
 }
 
 type ParsedSnapshot =
-  | { readonly ok: true; readonly addresses: readonly HostPort[] }
-  | { readonly ok: false; readonly reason: string }
+  { readonly ok: true; readonly addresses: readonly HostPort[] } | { readonly ok: false; readonly reason: string }
 
 /** Members beyond this count, or beyond `SNAPSHOT_BYTES_MAX`, are left out of the file. */
 export const SNAPSHOT_MEMBERS_MAX = 1_024

@@ -10,8 +10,7 @@ const LABEL_BYTES_MAX = 255
 const HEADER_BYTES = 2
 
 export type LabelResult =
-  | { readonly ok: true; readonly rest: Uint8Array }
-  | { readonly ok: false; readonly drop: WireDrop }
+  { readonly ok: true; readonly rest: Uint8Array } | { readonly ok: false; readonly drop: WireDrop }
 
 /** Throws INVALID_OPTION for a label that is too long or not valid Unicode. */
 export function assertLabel(label: string): void {

@@ -1,6 +1,6 @@
 /**
  * Finds the limit of V8's old generation, at which a process runs out of memory. V8 reports only the limit of both
- * generations together, and the young generation can be most of that: 192 MiB on Node.js 24, however small the old
+ * generations together, and the young generation can be most of that: 96 MiB on Node.js 26, however small the old
  * generation is.
  */
 
@@ -52,7 +52,7 @@ function configuredYoungBytes({ options, workerYoungMib }: HeapSettings): number
 }
 
 /**
- * The young generation that V8 chooses, as measured on Node.js 20 to 26. It is negligible with up to 512 MiB of memory,
+ * The young generation that V8 chooses, as measured for V8 11 to 14. It is negligible with up to 512 MiB of memory,
  * and grows in powers of two until the memory reaches 4 GiB.
  */
 function defaultYoungBytes({ options, memoryBytes, v8Major }: HeapSettings): number {

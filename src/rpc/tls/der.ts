@@ -10,7 +10,7 @@ export interface DerElement {
 /** Returns the top-level elements. Throws if an element is truncated. */
 export function parseDer(bytes: Uint8Array = new Uint8Array()): DerElement[] {
   const found: DerElement[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const start = at
     const tag = bytes[at] ?? 0
     let length = bytes[at + 1] ?? 0

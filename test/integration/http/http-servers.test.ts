@@ -34,7 +34,7 @@ afterAll(async () => {
 
 const headers: GatewayOptions['headers'] = (request) => {
   const user = request.headers.get('authorization')
-  const cookies = [
+  const cookies: [string, string][] = [
     ['set-cookie', 'a=1'],
     ['set-cookie', 'b=2'],
   ]

@@ -1,7 +1,7 @@
 /** The graceful shutdown of a web server by `closeOnSignal(node, { server })`, as its clients see it. */
 import { once } from 'node:events'
 import { createServer, type RequestListener, type Server } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
 import { createServer as createHttpsServer } from 'node:https'
 import { type AddressInfo, connect, type Server as NetServer, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
@@ -171,7 +171,7 @@ it('an HTTP/2 server finishes running streams and closes its sessions', async ()
   const node = await nodes.start('gateway')
   let finish = (): void => {}
   const server = createHttp2Server()
-  server.on('stream', (stream) => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     stream.respond()
     finish = () => stream.end('answer')
   })

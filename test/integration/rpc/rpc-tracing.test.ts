@@ -9,8 +9,8 @@ import { until } from '../../support/until.js'
 const PARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
 const EVENTS = ['start', 'end', 'asyncStart', 'asyncEnd', 'error'] as const
 
-const calls = tracingChannel<unknown, CallTrace>('shoal:rpc:call')
-const serves = tracingChannel<unknown, ServeTrace>('shoal:rpc:serve')
+const calls = tracingChannel<CallTrace, unknown>('shoal:rpc:call')
+const serves = tracingChannel<ServeTrace, unknown>('shoal:rpc:serve')
 const undo: (() => void)[] = []
 const nodes = new TestNodes()
 let a: ShoalNode

@@ -367,7 +367,7 @@ async function recordHello(peers: Peers, bed: RpcTestbed): Promise<Buffer> {
   const hello = new Promise<Buffer>((resolve) => {
     taken = resolve
   })
-  const { candidate } = await bed.rawServer((socket) => socket.once('data', (bytes) => taken(bytes)))
+  const { candidate } = await bed.rawServer((socket) => socket.once('data', (bytes: Buffer) => taken(bytes)))
   peers.attempt({ ...candidate, node: 'callee' }, request('x')).catch(() => {})
   return hello
 }

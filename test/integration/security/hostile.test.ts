@@ -127,7 +127,7 @@ async function recordRpc(): Promise<RpcSamples> {
   const written: Buffer[] = []
   const proxy = createServer((inner) => {
     const outer = connect(rpc)
-    inner.on('data', (chunk) => written.push(chunk))
+    inner.on('data', (chunk: Buffer) => written.push(chunk))
     inner.pipe(outer).pipe(inner)
     for (const socket of [inner, outer]) socket.on('error', () => {})
   }).listen(0, '127.0.0.1')
@@ -150,7 +150,7 @@ async function recordRpc(): Promise<RpcSamples> {
 
 function splitFrames(bytes: Buffer): Uint8Array[] {
   const frames: Uint8Array[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 4 + bytes.readUInt32LE(at)
     frames.push(Uint8Array.from(bytes.subarray(at, end)))
     at = end

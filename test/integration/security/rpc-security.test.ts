@@ -46,7 +46,7 @@ async function clientHello(security: ChannelSecurity): Promise<Buffer> {
   const bytes = new Promise<Buffer>((resolve) => {
     came = resolve
   })
-  const { candidate } = await testbed.rawServer((socket) => socket.once('data', (chunk) => came(chunk)))
+  const { candidate } = await testbed.rawServer((socket) => socket.once('data', (chunk: Buffer) => came(chunk)))
   const { peers } = testbed.caller({}, { security })
   peers.attempt(candidate, request('echo')).catch(() => {}) // nobody answers it
   return bytes

@@ -195,7 +195,7 @@ describe.skipIf(Browser.isMissing())('the HTTP gateway in Chromium', { timeout: 
         </script>`,
         async *feed() {
           const { headers, drainSignal } = currentCall()!
-          for (let id = Number(headers['last-event-id'] ?? 0); !drainSignal.aborted; )
+          for (let id = Number(headers['last-event-id'] ?? 0); !drainSignal.aborted;)
             if (id < log.lastId) yield { id: ++id }
             else await once(log, 'appended', { signal: drainSignal }).catch(() => {})
         },

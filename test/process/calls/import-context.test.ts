@@ -6,8 +6,8 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Bundle, bundle } from '../../../harness/bundle.js'
 
-/** From version 24 on, this flag selects another implementation of `AsyncLocalStorage`. */
-const FLAGS = Number.parseInt(process.versions.node, 10) >= 24 ? [[], ['--no-async-context-frame']] : [[]]
+/** This flag selects another implementation of `AsyncLocalStorage`. */
+const FLAGS = [[], ['--no-async-context-frame']]
 
 let program: Bundle
 beforeAll(async () => {

@@ -12,7 +12,6 @@ import { BuiltPackage } from '../../support/package/built-package.js'
 import { until } from '../../support/until.js'
 
 const PAGE = 'docs/guide/before-production.md'
-const hasNodeOfImage = Number.parseInt(process.versions.node, 10) >= 24
 const read = (page: string) => readFile(join(import.meta.dirname, '../../..', page), 'utf8')
 
 /** Returns the variables that the page exports, with a new secret for each `openssl rand`. */
@@ -24,7 +23,7 @@ function variablesOf(page: string): Record<string, string> {
   return Object.fromEntries(variables)
 }
 
-it.skipIf(!hasNodeOfImage)('the production configuration serves, restricts, logs JSON and leaves', async () => {
+it('the production configuration serves, restricts, logs JSON and leaves', async () => {
   const built = await BuiltPackage.make()
   onTestFinished(() => built.remove())
   const page = await read(PAGE)

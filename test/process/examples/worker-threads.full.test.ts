@@ -210,9 +210,7 @@ describe('the program finds its worker file, from its own and from another worki
   it('with node --import tsx', () =>
     expectToSort(project, 'main.mts', ['--import', pathToFileURL(join(MODULES, 'tsx/dist/loader.mjs')).href]))
 
-  it.skipIf(Number.parseInt(process.versions.node, 10) < 24)('with Node.js 24 directly', () =>
-    expectToSort(project, 'main.mts'),
-  )
+  it('with Node.js directly', () => expectToSort(project, 'main.mts'))
 
   it('after compilation with tsc', async () => {
     // Another test checks the types of the code blocks.

@@ -33,7 +33,7 @@ const BUNDLERS: Readonly<Record<string, (job: Job) => Promise<void>>> = {
     const isModule = format === 'esm'
     const config: webpack.Configuration = {
       entry,
-      target: 'node20',
+      target: 'node26',
       mode: minify ? 'production' : 'development',
       // Minifying takes several seconds and does the same for both formats.
       optimization: { minimize: minify && !isModule },

@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
-const OLDEST_TYPESCRIPT = '5.4'
+const OLDEST_TYPESCRIPT = '5.6'
 
 let project: string
 
@@ -19,7 +19,7 @@ beforeAll(async () => {
   const packed = await run(ROOT, 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', project)
   await writeFile(join(project, 'package.json'), '{}')
   const quiet = ['--no-audit', '--no-fund', '--prefer-offline']
-  const tools = ['jest@30', `typescript@${OLDEST_TYPESCRIPT}`, '@types/node@20']
+  const tools = ['jest@30', `typescript@${OLDEST_TYPESCRIPT}`, '@types/node@26']
   await run(project, 'npm', 'install', ...quiet, `./${packed.trim()}`, ...tools)
   for (const name of ['@nestjs', 'rxjs', 'socket.io-adapter', 'zod'])
     await symlink(join(ROOT, 'node_modules', name), join(project, 'node_modules', name))

@@ -30,7 +30,7 @@ it.each(IS_RELEASE_SUITE ? [11, 12] : [11])(
     const packed = await run(ROOT, 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', project)
     await writeFile(join(project, 'package.json'), '{ "type": "module" }')
     const nest = ['common', 'core', 'microservices', 'platform-express'].map((name) => `@nestjs/${name}@${major}`)
-    const others = ['reflect-metadata@0.2', 'rxjs@7', '@types/node@20']
+    const others = ['reflect-metadata@0.2', 'rxjs@7', '@types/node@26']
     const quiet = ['--no-audit', '--no-fund', '--prefer-offline']
     await run(project, 'npm', 'install', ...quiet, `./${packed.trim()}`, ...nest, ...others)
 

@@ -17,7 +17,7 @@ let runs = 0
 await node.provide('users', { get() { runs++; debugger; return runs } })
 `
 
-/** A separate process, because Node.js 20 has a WebSocket client only with a flag. The provider resumes when it exits. */
+/** The provider resumes when this process exits. */
 const DEBUGGER = `
 const socket = new WebSocket(process.argv[1])
 socket.onopen = () => socket.send(JSON.stringify({ id: 1, method: 'Debugger.enable' }))

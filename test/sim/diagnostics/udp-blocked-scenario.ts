@@ -69,7 +69,7 @@ export async function reportsUnder(condition: Condition, setup: Setup): Promise<
 const DURATION_MS = 60_000
 
 async function repeat(net: TestNetwork, step: () => Promise<void>): Promise<void> {
-  for (const endsAt = net.now() + DURATION_MS; net.now() < endsAt; ) await step()
+  for (const endsAt = net.now() + DURATION_MS; net.now() < endsAt;) await step()
 }
 
 /** The first node alternates between stalls and running, each for a random time up to these limits. */

@@ -38,7 +38,7 @@ export async function runKeyWorkload(
     return { key, tookMs: net.now() - startedAt, error }
   }
   const calls: Promise<KeyResult>[] = []
-  for (const endAt = net.now() + DURATION_MS; net.now() < endAt; ) {
+  for (const endAt = net.now() + DURATION_MS; net.now() < endAt;) {
     calls.push(...nextKeys().map(call))
     await net.advance(intervalMs * DISTRIBUTIONS.exponential(random))
   }

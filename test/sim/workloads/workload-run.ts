@@ -249,7 +249,7 @@ class Run {
   async #runOpenLoop(): Promise<void> {
     const random = this.#randomOf(-1, PAUSE)
     const requests: Promise<boolean>[] = []
-    for (let atMs = 0; atMs < this.#durationMs; ) {
+    for (let atMs = 0; atMs < this.#durationMs;) {
       await this.#sleepUntil(atMs)
       requests.push(this.#request(requests.length, Math.floor(random() * this.#callers.length)))
       atMs += -Math.log(1 - random()) / (this.#requestsPerMs * factorAt(this.#workload, 'traffic', atMs))

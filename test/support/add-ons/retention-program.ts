@@ -69,6 +69,6 @@ async function measure(operation: Operation, collect: () => void): Promise<numbe
 const operation = await scenarios[process.argv[2] ?? '']?.()
 if (operation === undefined || globalThis.gc === undefined) throw new Error('pass --expose-gc and a scenario')
 const withPayload = await measure(operation, globalThis.gc)
-// The control discards the payload. On Node.js 20, even a job without a payload promotes several kilobytes.
+// The control discards the payload. Even a job without a payload can promote several kilobytes.
 const control = await measure(() => operation({}), globalThis.gc)
 process.stdout.write(JSON.stringify({ withPayload, control }), () => process.exit())

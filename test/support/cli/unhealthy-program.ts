@@ -23,7 +23,7 @@ function useDescriptors(spare: number): void {
 }
 
 function spin(): void {
-  for (const until = performance.now() + 50; performance.now() < until; );
+  for (const until = performance.now() + 50; performance.now() < until;);
   setImmediate(spin)
 }
 

@@ -1,4 +1,4 @@
-/** A SQLite database behind the `sqlite3` program, because Node.js 20 has no driver of its own. */
+/** A SQLite database behind the `sqlite3` program. */
 import { execFile, spawnSync } from 'node:child_process'
 import { promisify } from 'node:util'
 

@@ -50,7 +50,7 @@ report({ type: 'joined', error: result?.error, address: membership.address })
 async function obey(order: WorkerOrder): Promise<void> {
   if (order.type === 'close') {
     await membership.close()
-    process.disconnect()
+    process.disconnect?.()
     return
   }
   if (order.type === 'look') {

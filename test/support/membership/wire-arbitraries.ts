@@ -1,5 +1,5 @@
 /** Generators of valid gossip messages, for property tests. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { utf8Encode } from '../../../src/base/bytes.js'
 import type { PacketMessage, PushPull, WireState } from '../../../src/membership/wire/messages.js'
 

@@ -59,8 +59,7 @@ export interface LoopPlan {
 }
 
 export type AttemptResult =
-  | { readonly ok: true; readonly value: unknown; readonly tookMs: number }
-  | ({ readonly ok: false } & LoopFailure)
+  { readonly ok: true; readonly value: unknown; readonly tookMs: number } | ({ readonly ok: false } & LoopFailure)
 
 export interface EmittedEvents {
   /** `at` is wall-clock time in ms, which is comparable between the processes of one machine. */

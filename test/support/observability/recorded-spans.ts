@@ -1,16 +1,11 @@
 /** A tracer from the OpenTelemetry SDK that records finished spans in memory. */
 import { SpanKind, type Tracer } from '@opentelemetry/api'
-import {
-  BasicTracerProvider,
-  InMemorySpanExporter,
-  type ReadableSpan,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base'
+import { InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 
 export class RecordedSpans {
   readonly #exporter = new InMemorySpanExporter()
-  readonly tracer: Tracer = new BasicTracerProvider({
-    spanProcessors: [new SimpleSpanProcessor(this.#exporter)],
+  readonly tracer: Tracer = new TracerProvider({
+    spanProcessors: [new SimpleSpanProcessor({ exporter: this.#exporter })],
   }).getTracer('shoal')
 
   get all(): readonly ReadableSpan[] {

@@ -12,7 +12,7 @@ function stall(cause: 'cpu' | 'gc'): Promise<string> {
   return new Promise((resolve) => {
     // The stall happens in a timer, so the node's next timer runs before Node.js has reported the garbage collections.
     setTimeout(() => {
-      for (const end = Date.now() + STALL_MS; Date.now() < end; ) if (cause === 'gc') globalThis.gc?.()
+      for (const end = Date.now() + STALL_MS; Date.now() < end;) if (cause === 'gc') globalThis.gc?.()
       node.on('fault', (fault) => isShoalError(fault, 'STALLED') && resolve(fault.message))
     }, 0)
   })

@@ -61,7 +61,7 @@ export async function compileExamples(project: string): Promise<void> {
     entryPoints: ['src/**/*.ts', 'examples/shop/src/*.ts', 'examples/auction/*.ts', 'examples/nestjs/*.ts'],
     outdir: '.',
     outbase: '.',
-    target: 'node20',
+    target: 'node26',
     tsconfigRaw: { compilerOptions: { experimentalDecorators: true } },
   })
 }

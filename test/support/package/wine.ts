@@ -86,7 +86,7 @@ export class Wine {
 
   /** Compiles TypeScript on Linux and writes the result into the project, because Wine cannot start esbuild or tsx. */
   async compile(name: string, source: string): Promise<void> {
-    await this.write(name, (await transform(source, { loader: 'ts', format: 'esm', target: 'node20' })).code)
+    await this.write(name, (await transform(source, { loader: 'ts', format: 'esm', target: 'node26' })).code)
   }
 
   /** Starts `node.exe` in the project. */

@@ -84,7 +84,7 @@ export function settle(
 ): string[] {
   const sent: string[] = []
   const byName = new Map(cluster.map((registry) => [registry.inspect().node, registry]))
-  for (let isBusy = true; isBusy; ) {
+  for (let isBusy = true; isBusy;) {
     isBusy = false
     for (const registry of cluster) {
       for (const effect of registry.drain()) {

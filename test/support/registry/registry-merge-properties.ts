@@ -2,7 +2,7 @@
  * Merge properties of registry messages: the final state depends on which messages arrived, but not on their order or
  * on duplicates.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { EMPTY_BYTES } from '../../../src/base/bytes.js'
 import { seededRandom, shuffle } from '../../../src/base/random.js'
@@ -95,8 +95,8 @@ function stateWithMetadata(registry: Registry, owner: Registry): unknown {
 /** Defines the tests. `scale` multiplies the number of generated cases. */
 export function describeMergeProperties(scale: number): void {
   describe('merging messages of every kind', () => {
-    test('gives the same state for any order and any duplicates, if a full record set is among the messages', () => {
-      fc.assert(
+    test('gives the same state for any order and any duplicates, if a full record set is among the messages', async () => {
+      await fc.assert(
         fc.property(script, script, fc.integer(), (first, second, seed) => {
           const boots = [sentBy(BOOT_1, first), sentBy(BOOT_2, second)] as const
           const random = seededRandom(seed)
@@ -116,8 +116,8 @@ export function describeMergeProperties(scale: number): void {
       )
     })
 
-    test('is idempotent: a duplicate message changes no state and emits no event', () => {
-      fc.assert(
+    test('is idempotent: a duplicate message changes no state and emits no event', async () => {
+      await fc.assert(
         fc.property(script, fc.integer(), (steps, seed) => {
           const { sent } = sentBy(BOOT_1, steps)
           const b = receiver(BOOT_1)
@@ -134,8 +134,8 @@ export function describeMergeProperties(scale: number): void {
       )
     })
 
-    test('never lowers the revision, and always shows a state that the owner once had', () => {
-      fc.assert(
+    test('never lowers the revision, and always shows a state that the owner once had', async () => {
+      await fc.assert(
         fc.property(script, fc.integer(), (steps, seed) => {
           const owner = newRegistry('owner')
           const truth = new Map<number, { held: unknown; metas: Map<string, unknown> }>()
@@ -173,9 +173,9 @@ export function describeMergeProperties(scale: number): void {
       )
     })
 
-    test('emits one event per change, so that a listener can reconstruct the list of instances', () => {
+    test('emits one event per change, so that a listener can reconstruct the list of instances', async () => {
       const states = fc.array(fc.constantFrom('alive', 'suspect', 'dead', 'left'), { minLength: 1 })
-      fc.assert(
+      await fc.assert(
         fc.property(script, fc.integer(), states, (steps, seed, walk) => {
           const b = receiver(BOOT_1)
           const listed = new Map<string, unknown>()

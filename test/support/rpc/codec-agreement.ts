@@ -3,7 +3,7 @@
  * `scale` multiplies the number of random cases.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
 import { isBundled } from '../../../src/rpc/codec/bundle.js'
@@ -150,7 +150,7 @@ export function codecsAgree(scale: number): void {
     ['with code for every shape', 1],
     ['with records for most shapes', 3],
   ])(`the default codec, %s (SEED=${seed})`, (_name, learnEvery) => {
-    it('produces the same bytes and errors as the reference codec, and decodes its own output', () => {
+    it('produces the same bytes and errors as the reference codec, and decodes its own output', async () => {
       const codec = new PlainCodec(limits, learnEvery)
       let padding = 0
       const check = (sent: unknown): void => {
@@ -165,10 +165,10 @@ export function codecsAgree(scale: number): void {
         const bytes = Buffer.from(ours.value as string, 'latin1')
         expect(encoded(codec, codec.decode(bytes))).toStrictEqual(encoded(reference, reference.decode(bytes)))
       }
-      fc.assert(fc.property(value, check), { numRuns: 600 * scale, seed })
+      await fc.assert(fc.property(value, check), { numRuns: 600 * scale, seed })
     })
 
-    it('preserves and refuses the same values with bundled strings and records', () => {
+    it('preserves and refuses the same values with bundled strings and records', async () => {
       const codec = new PlainCodec(limits, learnEvery)
       let padding = 0
       let bundledCount = 0
@@ -185,16 +185,15 @@ export function codecsAgree(scale: number): void {
             expect(encoded(reference, decoder.decode(ours.value as Uint8Array))).toEqual(encoded(reference, expected))
         }
       }
-      fc.assert(fc.property(value, check), { numRuns: 300 * scale, seed })
+      await fc.assert(fc.property(value, check), { numRuns: 300 * scale, seed })
       expect(bundledCount).toBeGreaterThan(100 * scale)
     })
 
     it.each(['plain', 'bundled', 'records'] as const)(
       'decodes and refuses corrupted %s payloads like the reference codec',
-      (form) => {
+      async (form) => {
         const random = seededRandom(seed)
-        const samples = fc
-          .sample(value, { numRuns: Math.min(600, 600 * scale), seed })
+        const samples = (await fc.sample(value, { numRuns: Math.min(600, 600 * scale), seed }))
           .map(SAMPLERS[form])
           .map((sample) => sample.value)
           .filter((bytes) => bytes instanceof Uint8Array)

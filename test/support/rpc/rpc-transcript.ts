@@ -60,7 +60,7 @@ const RUN_MIN = 64
 
 function packed(bytes: Uint8Array): string {
   let parts = ''
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     let end = at + 1
     while (end < bytes.length && bytes[end] === bytes[at]) end++
     const hex = (bytes[at] ?? 0).toString(16).padStart(2, '0')

@@ -123,7 +123,7 @@ export class ScriptedCallee {
       { handleFrame: (kind, id, { start, end }) => this.#take(kind, id, end - start) },
       1e9,
     )
-    socket.on('data', (chunk) => reader.push(chunk, chunk.length))
+    socket.on('data', (chunk: Buffer) => reader.push(chunk, chunk.length))
     socket.on('error', () => {}) // tests reset connections on purpose
     socket.on('close', () => this.#sockets.delete(socket))
   }

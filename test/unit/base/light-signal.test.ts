@@ -1,5 +1,5 @@
 /** A `LightSignal` must behave like a real `AbortSignal` in everything that a call does with it. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { AbortWatch } from '../../../src/base/abort-watch.js'
 import { LightSignal } from '../../../src/base/light-signal.js'
@@ -57,8 +57,8 @@ function traceOf(
 it.each([
   { subscribers: 'listeners', subscribe: asListeners },
   { subscribers: 'the calls of an AbortWatch', subscribe: asCalls },
-])('notifies $subscribers as a real signal does, and has the same reason', ({ subscribe }) => {
-  fc.assert(
+])('notifies $subscribers as a real signal does, and has the same reason', async ({ subscribe }) => {
+  await fc.assert(
     fc.property(
       fc.array(fc.oneof({ arbitrary: step.filter(({ kind }) => kind !== 'abort'), weight: 2 }, step)),
       (steps) => {

@@ -1,5 +1,5 @@
 /** Validation of event names and patterns, and pattern matching. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { eventNameProblem, patternProblem } from '../../../src/events/event-name.js'
 import { PatternTree } from '../../../src/events/subscriptions/pattern-tree.js'
@@ -27,14 +27,14 @@ describe('a pattern', () => {
     expect(tree.find(name).size === 1).toBe(isMatch)
   })
 
-  it('is found in the tree exactly if it matches the event and has not been removed', () => {
+  it('is found in the tree exactly if it matches the event and has not been removed', async () => {
     const part = fc.constantFrom('a', 'b', '*')
     const pattern = fc
       .tuple(fc.array(part, { maxLength: 3 }), fc.boolean(), fc.array(part, { maxLength: 3 }))
       .map(([before, hasMany, after]) => [...before, ...(hasMany ? ['**'] : []), ...after].join('.'))
       .filter((each) => each !== '')
     const name = fc.array(fc.constantFrom('a', 'b'), { minLength: 1, maxLength: 5 }).map((parts) => parts.join('.'))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(pattern, { maxLength: 12 }), name, fc.nat(12), (patterns, event, removed) => {
         const tree = new PatternTree()
         const members = patterns.map((each, index) => ({ pattern: each, group: `${index}` }))

@@ -17,7 +17,7 @@ import {
   W3CBaggagePropagator,
   W3CTraceContextPropagator,
 } from '@opentelemetry/core'
-import { AlwaysOffSampler, BasicTracerProvider, SamplingDecision } from '@opentelemetry/sdk-trace-base'
+import { AlwaysOffSampler, SamplingDecision, TracerProvider } from '@opentelemetry/sdk-trace'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { currentCall, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
@@ -25,7 +25,7 @@ import { RecordedSpans } from '../../support/observability/recorded-spans.js'
 
 const recorded = new RecordedSpans()
 const { tracer } = recorded
-const unsampled = new BasicTracerProvider({ sampler: new AlwaysOffSampler() }).getTracer('shoal')
+const unsampled = new TracerProvider({ sampler: new AlwaysOffSampler() }).getTracer('shoal')
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'
 const PARENT = `00-${TRACE}-b7ad6b7169203331-01`
@@ -194,7 +194,7 @@ describe('tracestate', () => {
       const traceState = trace.getSpanContext(parent)?.traceState?.unset('a')
       return { decision: SamplingDecision.RECORD_AND_SAMPLED, ...(traceState && { traceState }) }
     }
-    const removing = new BasicTracerProvider({ sampler: { shouldSample } }).getTracer('shoal')
+    const removing = new TracerProvider({ sampler: { shouldSample } }).getTracer('shoal')
     const first = await chain([tracer, removing, tracer], state)
     const headers = { traceparent: PARENT, tracestate: 'a=1' }
     expect(await net.run(first.callCb('s0', 'run', [], { headers: { ...headers, tracestate: 'a=1,b=2' } }))).toBe('b=2')

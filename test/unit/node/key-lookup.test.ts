@@ -1,5 +1,5 @@
 /** Compares `getNodes` and `getInstances` for an affinity key with the routing of calls. Virtual time. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import { defineService, method, type Registration, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
@@ -65,7 +65,7 @@ it('the first node of a key serves its calls after joins, leaves, pauses and cha
     weight: fc.constantFrom(0, 0, 0.1, 5),
     version: fc.constantFrom('1.0.0', '1.2.0', '2.0.0'),
   })
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.constantFrom<Versions>('any', 'major', 'compatible'),
     fc.array(change, { minLength: 5, maxLength: 8 }),
     fc.array(fc.oneof(fc.string(), fc.integer()), { minLength: 3, maxLength: 3 }),

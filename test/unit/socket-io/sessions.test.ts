@@ -1,6 +1,6 @@
 /** The store behind Socket.IO's connection state recovery. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { EVENTS_MAX, ROOM_CHANGES_MAX, SESSIONS_MAX, Sessions } from '../../../src/socket-io/sessions.js'
 import { newBudget } from '../../support/budgets.js'
@@ -93,7 +93,7 @@ it('discards the oldest session when the store is full', () => {
   expect([sessions.hasSocket('a'), sessions.hasSocket('0')]).toEqual([false, true])
 })
 
-it('replays exactly the missed events, and refuses only if one of them has expired', () => {
+it('replays exactly the missed events, and refuses only if one of them has expired', async () => {
   const room = fc.constantFrom('red', 'blue', 'green')
   const rooms = fc.uniqueArray(room, { maxLength: 2 })
   const step = fc.oneof(
@@ -125,5 +125,5 @@ it('replays exactly the missed events, and refuses only if one of them has expir
     const hasExpired = missed.some(({ at }) => now - at > 61_000)
     expect(recover(sessions, offset, now)).toEqual(hasExpired ? undefined : missed.map(({ index }) => index))
   })
-  fc.assert(property, { seed: 1, numRuns: 1_000 })
+  await fc.assert(property, { seed: 1, numRuns: 1_000 })
 })

@@ -2,7 +2,7 @@
  * Tests the service map with handwritten traffic.
  * `test/sim/diagnostics/service-map.test.ts` tests the verdicts on real nodes.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { processNames } from '../../../../src/cli/service-map/process-names.js'
 import { serviceMapOf } from '../../../../src/cli/service-map/service-map.js'
@@ -374,7 +374,7 @@ describe('the service map', () => {
 })
 
 describe('traffic from the network', () => {
-  it('yields only finite numbers, whichever field is replaced by whatever value', () => {
+  it('yields only finite numbers, whichever field is replaced by whatever value', async () => {
     const fields = fc.constantFrom(
       'by',
       'from',
@@ -389,7 +389,7 @@ describe('traffic from the network', () => {
     )
     const number = fc.oneof(fc.double(), fc.integer())
     const value = fc.oneof(fc.anything(), number, fc.record({ sumMs: number, buckets: fc.array(fc.array(number)) }))
-    fc.assert(
+    await fc.assert(
       fc.property(fields, value, (field, wrong) => {
         const traffic = {
           served: [wrong, served(service('a'), 1, 1, { [field]: wrong })],

@@ -1,5 +1,5 @@
 /** Which members a snapshot contains, how it is encoded, and which contents the parser accepts. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { formatHostPort } from '../../../../src/base/address.js'
 import { seededRandom } from '../../../../src/base/random.js'
@@ -88,22 +88,22 @@ it('the parser skips everything except IP addresses with a port, so that a file 
   expect(addressesIn(text)).toEqual(['10.0.0.2:7946'])
 })
 
-it('the parser returns at most 1,024 addresses and never throws', () => {
+it('the parser returns at most 1,024 addresses and never throws', async () => {
   const members = Array.from({ length: 9_000 }, (_, i) => `["",  "10.2.${i >> 8}.${i & 255}:1"]`).join(',')
   expect(addressesIn(`{"shoalSnapshot":1,"cluster":"shop","members":[${members}]}`).length).toBe(SNAPSHOT_MEMBERS_MAX)
   expect(parseSnapshot('['.repeat(200_000), 'shop').ok).toBe(false)
   expect(parseSnapshot(`{"members":${'['.repeat(100_000)}`, 'shop').ok).toBe(false)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
       expect(parseSnapshot(text, 'shop').ok).toBe(false)
     }),
   )
 })
 
-it('addresses round-trip with any cluster and member names', () => {
+it('addresses round-trip with any cluster and member names', async () => {
   const name = fc.string({ minLength: 1, maxLength: 60, unit: 'binary' })
   const address = fc.tuple(fc.ipV4(), fc.integer({ min: 1, max: 65_535 })).map(([host, port]) => `${host}:${port}`)
-  fc.assert(
+  await fc.assert(
     fc.property(name, fc.uniqueArray(address, { maxLength: 20 }), name, (cluster, addresses, each) => {
       const text = encodeSnapshot(
         cluster,

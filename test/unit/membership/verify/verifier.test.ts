@@ -30,7 +30,7 @@ interface NetworkBehaviour {
 /** Advances time, and ends each connection attempt to `b` with the same outcome. */
 function runFor(h: SwimHarness, ms: number, { door, nacks = true, held }: NetworkBehaviour): void {
   let [exchanges, packets] = [h.exchanges.length, h.packets.length]
-  for (const end = h.now + ms; h.now < end; ) {
+  for (const end = h.now + ms; h.now < end;) {
     h.advance(10)
     for (const exchange of h.exchanges.slice(exchanges))
       if (exchange.to.host !== h.address('b').host) continue

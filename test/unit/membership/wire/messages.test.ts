@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodePacket } from '../../../../src/membership/wire/decode.js'
 import {
@@ -117,8 +117,8 @@ describe('Go test vectors', () => {
 })
 
 describe('any message', () => {
-  test('round-trips', () => {
-    fc.assert(
+  test('round-trips', async () => {
+    await fc.assert(
       fc.property(packetMessage, (message) => {
         expect(decodePacket(encodeMessage(message))).toEqual({ messages: [message], drops: [] })
       }),
@@ -126,8 +126,8 @@ describe('any message', () => {
     )
   })
 
-  test('is not overwritten by the encoding of later messages', () => {
-    fc.assert(
+  test('is not overwritten by the encoding of later messages', async () => {
+    await fc.assert(
       fc.property(fc.array(packetMessage, { maxLength: 40 }), (messages) => {
         const all = messages.map(encodeMessage)
         for (const [i, bytes] of all.entries()) expect(decodePacket(bytes).messages).toEqual([messages[i]])

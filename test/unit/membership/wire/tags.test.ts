@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { utf8Encode } from '../../../../src/base/bytes.js'
 import { isShoalError } from '../../../../src/base/errors.js'
@@ -12,9 +12,9 @@ describe('tags', () => {
     expect(toHex(encodeTags({ k: 'v'.repeat(40) }))).toBe(`ff81a16bda0028${'76'.repeat(40)}`)
   })
 
-  test('round-trip', () => {
+  test('round-trip', async () => {
     const key = fc.oneof(fc.string({ maxLength: 8 }), fc.constantFrom('__proto__', 'constructor', 'toString', 'é', ''))
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(key, fc.string({ unit: 'grapheme', maxLength: 8 })), { maxLength: 17 }),
         (entries) => {

@@ -1,4 +1,4 @@
-/** `runInCall` enters a call differently from Node.js 24 on, and must behave the same on every version. */
+/** `runInCall` enters a call with `enterWith`, and must behave like `AsyncLocalStorage.run`. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, it } from 'vitest'
 import { activeCall, runInCall } from '../../../../src/rpc/serving/current-call.js'
