@@ -1,7 +1,7 @@
 /**
  * Keeps a stalled or partitioned node from delaying `publish`. A node that has not replied within a second is marked
  * unresponsive, and its replies are not awaited until one of its calls settles. The calls themselves continue.
- * The publisher's own node gets that second from its last reply, because a burst blocks the loop that must accept it.
+ * A burst blocks the loop that must accept it, so on the publisher's own node a reply to an earlier call restarts that second.
  * A fast publisher can fill its heap with calls within that second, so this file also counts the memory of pending calls.
  */
 import type { Clock } from '../../base/clock.js'
@@ -19,6 +19,8 @@ export class UnresponsiveNodes {
   readonly #memory: EventMemory
   readonly #pendingBytes = new Map<string, number>()
   readonly #repliedAt = new Map<string, number>()
+  #calls = 0
+  #lastOwnReply: { readonly call: number; readonly at: number } | undefined
 
   constructor(ownNode: string, clock: Clock, memory: EventMemory) {
     this.#ownNode = ownNode
@@ -55,6 +57,7 @@ export class UnresponsiveNodes {
    */
   wait<T>(node: string, reply: Promise<T>, bytes = 0): Promise<T | undefined> {
     this.#account(node, bytes)
+    const call = this.#calls++
     return new Promise((resolve, reject) => {
       const markUnresponsive = (): void => {
         this.#nodes.add(node)
@@ -63,9 +66,10 @@ export class UnresponsiveNodes {
       const deadline: Expiring & { deadlineAt: number } = {
         deadlineAt: this.#now() + REPLY_TIMEOUT_MS,
         expire: () => {
-          const repliedAt = node === this.#ownNode ? this.#repliedAt.get(node) : undefined
-          if (repliedAt === undefined || repliedAt + REPLY_TIMEOUT_MS <= deadline.deadlineAt) return markUnresponsive()
-          deadline.deadlineAt = repliedAt + REPLY_TIMEOUT_MS
+          const last = node === this.#ownNode ? this.#lastOwnReply : undefined
+          if (last === undefined || last.call > call || last.at + REPLY_TIMEOUT_MS <= deadline.deadlineAt)
+            return markUnresponsive()
+          deadline.deadlineAt = last.at + REPLY_TIMEOUT_MS
           this.#deadlines.add(deadline)
         },
         close: markUnresponsive,
@@ -75,6 +79,7 @@ export class UnresponsiveNodes {
       const settled = <Value>(pass: (value: Value) => void, value: Value): void => {
         this.#deadlines.remove(deadline)
         this.#nodes.delete(node)
+        if (node === this.#ownNode) this.#lastOwnReply = { call, at: this.#now() }
         this.#account(node, -bytes)
         pass(value)
       }

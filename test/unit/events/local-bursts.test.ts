@@ -34,3 +34,20 @@ it('stops waiting one second after the node has accepted its last event', async 
   expect(ms).toBeGreaterThanOrEqual(2_900)
   expect(ms).toBeLessThan(3_000)
 })
+
+it('waits only one second for a slow event while the node accepts later events', async () => {
+  let calls = 0
+  const node = await net.node({
+    name: 'mailer',
+    useOutgoing: [(_call, next) => (calls++ === 0 ? net.sleep(20_000).then(next) : next())],
+  })
+  await node.subscribe('mail', () => {})
+  await net.settled()
+  const startedAt = net.now()
+  const slow = node.publish('mail', 'slow').then(() => net.now() - startedAt)
+  for (let n = 0; n < 30; n++) {
+    await net.run(net.sleep(100))
+    await net.run(node.publish('mail', n))
+  }
+  expect(await net.run(slow)).toBeCloseTo(1_000, -1)
+})
