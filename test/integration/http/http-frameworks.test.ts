@@ -10,6 +10,7 @@ import Fastify, { type FastifyInstance, type FastifyRequest } from 'fastify'
 import { type Context, Hono } from 'hono'
 import { setCookie } from 'hono/cookie'
 import { cors as honoCors } from 'hono/cors'
+import { Hono as Hono4 } from 'hono-4'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.js'
@@ -357,8 +358,8 @@ describe('Express', () => {
 })
 
 describe('Hono', () => {
-  function behind(read: (context: Context) => Promise<unknown>): Send {
-    const app = new Hono().use((context, next) => read(context).then(next)).all('*', gateway().hono)
+  function behind(read: (context: Context) => Promise<unknown>, App = Hono): Send {
+    const app = new App().use((context, next) => read(context).then(next)).all('*', gateway().hono)
     return async (path, init) => app.request(path, init)
   }
 
@@ -378,9 +379,17 @@ describe('Hono', () => {
     expect(await outcomeOf(send, '/files', multipart([['file', new Blob([PNG])]]))).toBe(hex(PNG))
   })
 
-  it('a binary upload is not rebuilt from text, even if middleware has also asked for bytes', async () => {
-    const send = behind(({ req }) => req.text().then(() => req.arrayBuffer()))
-    const outcome = await outcomeOf(send, '/files', post('image/png', PNG))
+  const textThenBytes = ({ req }: Context) => req.text().then(() => req.arrayBuffer())
+
+  it('a binary upload arrives after c.req.text(), because Hono 5 keeps its bytes', async () => {
+    expect(await outcomeOf(behind(textThenBytes), '/files', post('image/png', PNG))).toBe(hex(PNG))
+  })
+
+  it.each([
+    { version: 4, App: Hono4 as unknown as typeof Hono, type: 'image/png' },
+    { version: 5, App: Hono, type: 'text/plain; charset=utf-8' },
+  ])('an upload of $type is not rebuilt from the text that Hono $version has kept', async ({ App, type }) => {
+    const outcome = await outcomeOf(behind(textThenBytes, App), '/files', post(type, PNG))
     expect(outcome).toMatch(/^500 .*exact bytes .* are lost; call c.req.arrayBuffer\(\)/)
   })
 
