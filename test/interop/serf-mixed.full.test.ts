@@ -47,7 +47,7 @@ async function expectLeaves(cluster: SerfCluster, names: readonly string[], leav
       const hasSynced = syncsOf(agent) > syncsBefore[index]!
       await eventually(`${agent.name} has seen ${name} leave`, () => agent.eventsOf(name).at(-1) === 'leave')
       const events = agent.eventsOf(name).filter((event) => !(hasSynced && event === 'failed'))
-      expect(events, `${name} at ${agent.name}`).toEqual(['join', 'leave'])
+      expect(events, `${name} at ${agent.name}:\n${agent.linesOf(name).join('\n')}`).toEqual(['join', 'leave'])
     }
   }
   expect(cluster.protocolErrors()).toEqual([])

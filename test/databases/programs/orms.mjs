@@ -47,7 +47,7 @@ export async function mikroOrm() {
   const orm = await MikroORM.init({ clientUrl: url, entities: [User] })
   const isolate = (_, next) =>
     TransactionContext.create(orm.em.fork({ disableContextResolution: true, useContext: true }), next)
-  await orm.schema.createSchema()
+  await orm.schema.create()
   return {
     isolate,
     transaction: (work) => orm.em.transactional(work),
