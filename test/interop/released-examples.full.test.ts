@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -30,6 +30,14 @@ function evaluate(cwd: string, source: string): string {
   return execFileSync(process.execPath, ['--input-type=module', '--eval', source], { cwd, encoding: 'utf8' }).trim()
 }
 
+/** The auction is a demo whose processes call `close`, which cuts off running calls in any version. A deploy drains them. */
+async function stopAuctionGracefully(project: string): Promise<void> {
+  const file = join(project, 'examples/auction/node.ts')
+  const source = await readFile(file, 'utf8')
+  expect(source).toContain('node.close()')
+  await writeFile(file, source.replace('node.close()', 'node.shutdown()'))
+}
+
 /** A process of the shop serves `/ready` before it provides its service, so the response must also name that service. */
 async function addressOfReadyShop({ role, bind, output }: Instance): Promise<string | undefined> {
   const health = /metrics are at (http:[^"]+)/.exec(output)?.[1]
@@ -50,6 +58,7 @@ describe.skipIf(!isInHistory(RELEASE) || shopMissing)(`a rolling upgrade from ${
     const projects = [oldProject, built.folder]
     await Promise.all([installRelease(oldProject), ...projects.map(extractPrograms)])
     await applyUpgradeSteps(built.folder)
+    await Promise.all(projects.map(stopAuctionGracefully))
     await Promise.all(projects.map(compileExamples))
     // Only 1.8.1 has this export, which shows the version that the examples of each project load.
     const source = "console.log('createEdge' in (await import('shoal/http')))"
