@@ -2,6 +2,7 @@
  * Fills in the tables of the README and of docs/benchmarks.md that are measured in real time. The pages define the
  * rows, the columns and their wording. This file says which metric belongs in which cell.
  */
+import { FASTIFY_ROWS } from '../lib/gateway-rows.js'
 import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
 import { type Summary, summarize } from '../lib/statistics.js'
 import { DOCUMENT_KINDS } from '../peers/documents.mjs'
@@ -139,6 +140,9 @@ const TABLES: Readonly<Record<Page, Tables>> = {
         ...withRanges(['gateway / .* / GET with .* / ratio'], twoDecimals),
       ],
     },
+    Request: Object.fromEntries(
+      FASTIFY_ROWS.map(({ title }) => [title, withRanges([`gateway / .* Fastify / ${title} / ratio`], twoDecimals)]),
+    ),
   },
 }
 
