@@ -13,7 +13,7 @@ it('keeps a bounded reserve for other services when one service has filled the q
     const before = queue.size
     expect(() => {
       while (queue.size < 130_000) void queue.untilReleased(queue.enter(call, () => [], undefined, undefined))
-    }).toThrow('concurrency limit')
+    }).toThrow('no free capacity')
     return queue.size - before
   }
   expect(fill('reports')).toBe(100_000)
