@@ -47,6 +47,13 @@ describe('a value of a rare type', () => {
     expect(read(bytes)).toStrictEqual(reference.decode(bytes))
   })
 
+  it.each([new PlainCodec({}, 1), reference])('is refused if JSON.rawJSON has made it, unlike its fields', (codec) => {
+    const raw: object = Reflect.get(JSON, 'rawJSON')('12345678901234567890')
+    for (const id of [{ ...raw }, Object.assign(Object.create(null), raw), { ...raw }])
+      expect(codec.decode(codec.encode({ id }, 'v'))).toEqual({ id: { rawJSON: '12345678901234567890' } })
+    expect(() => codec.encode({ id: raw }, 'v')).toThrow(/v\.id is a result of JSON\.rawJSON .* pass a bigint/)
+  })
+
   it('shares the depth limit of its payload', () => {
     const codec = new PlainCodec()
     const deepest = inArrays(40, new Set([inArrays(DEPTH_MAX - 41, 1)]))
