@@ -19,6 +19,7 @@ const ROW = { name: 'ada', passwordHash: 'secret', team: { name: 'sales', apiKey
 const LISTED = { name: 'ada', team: { name: 'sales' } }
 const User = z.object({ name: z.string().min(1), team: z.object({ name: z.string() }) })
 const ArkUser = type({ name: 'string', team: { name: 'string' } })
+const withRole = (user: object) => ({ ...user, role: 'admin' })
 
 const Nest = defineService('nest', VERSION, {
   save: method({ http: 'PUT /nest/:id', input: User.extend({ id: z.string() }), output: User }),
@@ -29,6 +30,7 @@ const Users = defineService(
   {
     get: method({ http: 'GET /users/:id', input: type({ id: 'string' }), output: ArkUser }),
     list: stream({ http: 'GET /users', output: ArkUser }),
+    piped: method({ http: 'GET /piped', output: ArkUser.onDeepUndeclaredKey('delete').pipe(withRole) }),
     fail: method({
       http: { route: 'GET /errors/:code', errors: { TAKEN: 409, RENAMED: 409 } },
       input: z.enum(['TAKEN', 'RENAMED']),
@@ -48,6 +50,7 @@ beforeAll(async () => {
   node = await nodes.start('web')
   await node.provide(Users, {
     get: () => ROW,
+    piped: () => structuredClone(ROW),
     async *list() {
       yield ROW
     },
@@ -104,6 +107,10 @@ describe.each(Object.entries(SERVERS))('under %s, the gateway', (_name, create) 
 
   it('removes the keys that arktype keeps from a result and from an item', async () => {
     expect([await read('/users/a%20b'), await read('/users')]).toEqual([LISTED, LISTED])
+  })
+
+  it('keeps the fields that a function of arktype adds, but not those that its schema deletes', async () => {
+    expect(await read('/piped')).toEqual({ ...LISTED, role: 'admin' })
   })
 
   it.each(['TAKEN', 'RENAMED'])('sends only the listed fields of the error %s', async (code) => {
