@@ -1,21 +1,22 @@
 /** The three files of the quick start import each other, so they are compiled and run here as one project. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { freePort } from '../../support/network/free-ports.js'
+import { BuiltPackage } from '../../support/package/built-package.js'
 import { until } from '../../support/until.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const children: ChildProcess[] = []
+let built: BuiltPackage
 let project = ''
 /** These ports replace the ports on the page. */
 let ports: readonly [string, string]
 
 function start(...args: string[]): { readonly child: ChildProcess; printed(text: string): Promise<unknown> } {
-  const child = spawn(process.execPath, ['--import', import.meta.resolve('tsx'), ...args], { cwd: project })
+  const child = spawn(process.execPath, args, { cwd: project })
   children.push(child)
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += String(chunk)))
@@ -24,7 +25,8 @@ function start(...args: string[]): { readonly child: ChildProcess; printed(text:
 }
 
 beforeAll(async () => {
-  project = await mkdtemp(join(tmpdir(), 'shoal-quick-start-'))
+  built = await BuiltPackage.make()
+  project = built.folder
   ports = [String(await freePort()), String(await freePort())]
   const page = await readFile(join(ROOT, 'docs/guide/getting-started.md'), 'utf8')
   for (const [, name = '', code = ''] of page.matchAll(/^```(?:ts|typescript)\n\/\/ (\w+\.ts)\n(.*?)^```/gms)) {
@@ -32,7 +34,7 @@ beforeAll(async () => {
     await writeFile(join(project, name), withPorts.replace('setTimeout(500)', 'setTimeout(50)'))
   }
   const compilerOptions = {
-    paths: { shoal: [join(ROOT, 'src/index.ts')] },
+    allowImportingTsExtensions: true,
     typeRoots: [join(ROOT, 'node_modules/@types')],
   }
   const tsconfig = {
@@ -47,7 +49,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   for (const child of children) child.kill('SIGKILL')
-  await rm(project, { recursive: true, force: true })
+  await built?.remove()
 })
 
 it('the files of the quick start compile against the public types', async () => {
