@@ -28,6 +28,7 @@ export const RELEASES: readonly Release[] = [
   { name: '1.7.0', commit: 'f648d631' },
   { name: '1.8.0', commit: '2c123342' },
   { name: '1.8.1', commit: '9d92c813' },
+  { name: '2.0.0', commit: 'a5a3768d' },
 ]
 
 export const LATEST_RELEASE: string = RELEASES.at(-1)?.name ?? ''
