@@ -102,6 +102,10 @@ describe('fields', () => {
       [one('filename="a"', '1'), MULTIPART, 400, 'Content-Disposition'],
       [multipart('--XyZ\r\nno header\r\n', FILE), MULTIPART, 400, 'Content-Disposition'],
       [multipart(FILE, '--XyZ\r\nno header\r\n'), MULTIPART, 400, 'Content-Disposition'],
+      [one('name="a"', '1', 'no colon'), MULTIPART, 400, 'needs a colon'],
+      [`${FILE}--XyZ--\n`, MULTIPART, 400, 'end each boundary line with CRLF'],
+      [multipart(FILE.replace('\r', ''), FILE), MULTIPART, 400, 'end each boundary line with CRLF'],
+      [multipart(FILE, FILE.replace('\r', '')), MULTIPART, 400, 'end each boundary line with CRLF'],
       [one('name="a"', '1', 'Content-Disposition: form-data; name="b"'), MULTIPART, 400, 'more than one'],
       [one('name="a"', 'MQ==', 'Content-Transfer-Encoding: base64'), MULTIPART, 415, 'base64'],
       [one('name="a"', '--b--', 'Content-Type: multipart/mixed; boundary=b'), MULTIPART, 415, 'nested'],
@@ -172,6 +176,11 @@ describe('a form on an upload route', () => {
     expect(await post(late, MULTIPART)).toMatchObject(refusal(400, "'title' comes after the file"))
     expect(await post(multipart(FILE, FILE), MULTIPART)).toMatchObject(refusal(400, 'one file'))
     expect(await post(FILE, MULTIPART)).toMatchObject(refusal(400, 'closing boundary'))
+  })
+
+  it('ends the file if no line break follows the closing boundary', async () => {
+    const { post } = await bodyGateway(ANY_UPLOAD)
+    expect(String((await post(`${FILE}--XyZ--`, MULTIPART)).bytes)).toBe('abc')
   })
 
   it('passes a strict schema that does not declare the file, and ignores empty file inputs', async () => {
@@ -295,10 +304,12 @@ describe('limits', () => {
 
   it('oversized part headers are refused, not truncated', async () => {
     const { post } = await bodyGateway(ANY, FORMS)
-    for (const length of [9_000, 100_000]) {
+    for (const length of [9_000, 20_000, 100_000, 300_000]) {
       const body = multipart(part(`name=a; filename=${'a'.repeat(length)}`, '1'))
       expect(await post(body, MULTIPART)).toMatchObject(refusal(413, '8192 bytes'))
     }
+    const manyLines = multipart(part('name=a', '1', ...new Array(2_500).fill('a:')))
+    expect(await post(manyLines, MULTIPART)).toMatchObject(refusal(413, '8192 bytes'))
   })
 
   it.each([
@@ -306,7 +317,7 @@ describe('limits', () => {
     ['bare boundaries', ANY, UNLIMITED, '', '\r\n--XyZ', '1000 fields'],
     ['a file', ANY, FORMS, FILE, 'a', 'the body must not be larger'],
     ['a preamble', ANY, FORMS, '', 'a', 'the body must not be larger'],
-    ['a header', ANY, FORMS, '--XyZ\r\na: ', 'a', 'the body must not be larger'],
+    ['a header', ANY, UNLIMITED, '--XyZ\r\na: ', 'a', '8192 bytes'],
     ['an uploaded file', ANY_UPLOAD, {}, FILE, 'a', 'the body must not be larger'],
     ['a text field of an upload', ANY_UPLOAD, UNLIMITED, TEXT, 'a', 'text fields of an upload'],
   ])(
