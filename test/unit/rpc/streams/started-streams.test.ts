@@ -1,6 +1,6 @@
 /** Byte streams from which another reader has taken bytes before shoal receives them. */
 import { once } from 'node:events'
-import { PassThrough, Readable } from 'node:stream'
+import { PassThrough, Readable, Transform } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 
@@ -103,5 +103,55 @@ describe.each(['local', 'remote'])('with a %s handler', (place) => {
     const feed = openFile().on('data', () => {})
     await once(feed, 'data')
     expect(await upload(feed, feed.pipe(new PassThrough()))).toBe(' end')
+  })
+
+  describe.each([
+    ['a PassThrough', () => new PassThrough()],
+    ['a transform', () => new Transform({ transform: (chunk, _encoding, done) => done(null, chunk) })],
+  ])('an upload of %s', (_kind, create) => {
+    it('fails if a listener has received the start of its source', async () => {
+      const { upload } = await start()
+      const file = openFile()
+      const step = file.pipe(create()).on('data', () => {})
+      await once(step, 'data')
+      await expect(upload(file, step)).rejects.toThrow(REMEDY)
+    })
+
+    it('fails if a new listener has received what the program wrote just before the call', async () => {
+      const { upload } = await start()
+      const step = create().on('data', () => {})
+      step.read(0)
+      step.write('lost')
+      const file = openFile()
+      await expect(upload(file, file.pipe(step))).rejects.toThrow(REMEDY)
+    })
+
+    it('fails if it has been read to its end', async () => {
+      const { upload } = await start()
+      const step = create().end('all')
+      await textOf(step)
+      await expect(upload(openFile(), step)).rejects.toThrow(REMEDY)
+    })
+
+    it('is whole if it gets a listener after its first bytes were put back', async () => {
+      const { upload } = await start()
+      const file = openFile()
+      const step = file.pipe(create())
+      await once(step, 'readable')
+      step.unshift(step.read(2))
+      await new Promise(setImmediate)
+      step.on('data', () => {})
+      expect(await upload(file, step)).toBe('start end')
+    })
+  })
+
+  it('an upload has the rest of a PassThrough that the program writes itself', async () => {
+    const { caller } = await start()
+    const log = new PassThrough().on('data', () => {})
+    log.write('old')
+    await new Promise(setImmediate)
+    const call = caller.callCb('files', 'save', [log])
+    log.end('new')
+    expect(await net.run(call)).toBe('new')
   })
 })
