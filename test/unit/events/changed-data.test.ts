@@ -117,6 +117,18 @@ it('plain data that fails over through client middleware arrives as it was publi
   expect(new Set(await failOver(10))).toEqual(new Set(['published']))
 })
 
+it('plain data arrives as it was published if middleware reads it after a wait', async () => {
+  publisher = await net.node({
+    useOutgoing: [(_, next) => net.sleep(5).then(next), (call, next) => call.args && next()],
+  })
+  await subscribe(await net.node())
+  const order = { state: 'published' }
+  const publishing = publisher.publish('orders.changed', order)
+  order.state = 'changed'
+  await net.run(publishing)
+  expect(received).toEqual([{ state: 'published' }])
+})
+
 it('every event of a burst of 30 MiB fails over as it was published', async () => {
   await subscribe(await net.node())
   expect(new Set(await failOver(30, new Uint8Array(2 ** 20)))).toEqual(new Set(['published']))

@@ -113,6 +113,55 @@ describe('a batch that is cleared after the call', () => {
   })
 })
 
+describe('outgoing middleware that reads plain arguments after the caller has changed them', () => {
+  const wait: OutgoingMiddleware = (_, next) => net.sleep(5).then(next)
+  const append: OutgoingMiddleware = ({ args: [batch] }, next) => {
+    if (Array.isArray(batch)) batch.push(batch.length + 1)
+    return next()
+  }
+
+  it.each([
+    ['after a wait', [wait, append], [1, 2, 3]],
+    ['both before and after a wait', [append, wait, append], [1, 2, 3, 4]],
+    ['after each of two waits', [wait, append, wait, append], [1, 2, 3, 4]],
+  ])('gets their state at the call, and can add to it, %s', async (_, useOutgoing, sent) => {
+    const node = await provide(undefined, { useOutgoing })
+    expect(await insertAndClear((batch) => node.stub(Rows).insert(batch))).toEqual([sent])
+  })
+
+  it('gets the state that an earlier middleware has passed on, if the change comes between two waits', async () => {
+    const node = await provide(undefined, { useOutgoing: [wait, append, wait, append] })
+    const batch = [1, 2]
+    const answer = node.stub(Rows).insert(batch)
+    await net.advance(7)
+    batch.length = 0
+    await net.run(answer)
+    expect(received).toEqual([[1, 2, 3, 4]])
+  })
+
+  it('gets their state at the call of a stream', async () => {
+    const node = await provide(undefined, { useOutgoing: [append] })
+    const query = { id: 'first' }
+    const feed = node.stub(Rows).watch(query)
+    query.id = 'second'
+    expect(await net.run(Array.fromAsync(feed))).toEqual([`first on ${node.name}`])
+  })
+})
+
+it("outgoing middleware gets the caller's own objects after a wait, if they are unchanged", async () => {
+  const seen = new Set<unknown>()
+  const record: OutgoingMiddleware = async (call, next) => {
+    await net.sleep(5)
+    seen.add(call.args[0])
+    return next()
+  }
+  const node = await provide(undefined, { useOutgoing: [record] })
+  // The codec writes rows differently once it has learned their shape.
+  const batch = Array.from({ length: 200 }, (_, id) => ({ id, at: new Date(id) }))
+  for (const _ of [1, 2, 3]) await net.run(node.stub(Rows).insert(batch))
+  expect([...seen].filter(Array.isArray).map((each) => each === batch)).toEqual([true])
+})
+
 it('a local handler cannot change what a broadcast sends to the other instances', async () => {
   const lengths: number[] = []
   const clear = (batch: unknown): void => void lengths.push((batch as unknown[]).splice(0).length)
