@@ -1,5 +1,6 @@
 /** Declares and validates the options of `publish` and `subscribe`. Invalid options throw INVALID_ARGUMENT. */
 import { invalidArgument } from '../base/errors.js'
+import { copyHeaders } from '../base/header-collections.js'
 import { nameProblem } from '../base/names.js'
 import {
   abortSignal,
@@ -9,6 +10,7 @@ import {
   msAboveZero,
   mustBe,
   nameRule,
+  plainOptions,
   type Rules,
   unchecked,
 } from '../base/options.js'
@@ -116,10 +118,14 @@ const SUBSCRIBE_RULES: Rules<SubscribeOptions> = {
 export const DEFAULT_TIMEOUT_MS = 30_000
 const DEFAULT_MAX_IN_FLIGHT = 10_000
 
-export function checkPublish(options: Partial<ReceiptOptions>): Partial<ReceiptOptions> {
-  checkOptions('publish', options, PUBLISH_RULES, invalidArgument)
-  if (options.signal !== undefined && (options.handled ?? false) === false)
+/** Returns a copy, because a delivery can begin after `publish` has returned to its caller. */
+export function resolvePublish(given: Partial<ReceiptOptions>): Partial<ReceiptOptions> {
+  const options = plainOptions(checkOptions('publish', given, PUBLISH_RULES, invalidArgument), PUBLISH_RULES)
+  const { handled, headers } = options
+  if (options.signal !== undefined && (handled ?? false) === false)
     throw invalidArgument('the option signal ends the wait for the handlers; pass the option handled too')
+  if (headers !== undefined) Object.assign(options, { headers: copyHeaders(headers) })
+  if (Array.isArray(handled)) Object.assign(options, { handled: [...handled] })
   return options
 }
 

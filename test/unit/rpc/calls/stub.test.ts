@@ -149,13 +149,33 @@ describe.each(['byName', 'byContract'] as const)('a copy from $with of a stub %s
     expect(scripted.requests).toMatchObject([{ method: 'get', deadlineAt: 9 }])
   })
 
-  it('takes a snapshot of the headers for each call', async () => {
+  it.each([
+    ['an object', (): object => ({ id: '1' }), (headers: object) => Object.assign(headers, { id: '2' })],
+    [
+      'a Map',
+      (): object => new Map([['id', '1']]),
+      (headers: object) => (headers as Map<string, string>).set('id', '2'),
+    ],
+  ])('keeps the headers that %s had when $with got it', async (_what, create, change) => {
     const { scripted, [kind]: make } = setup()
-    const headers = { id: '1' }
+    const headers = create()
+    const copy = make().$with({ headers: headers as Record<string, string> }) as AnyStub
+    change(headers)
+    await copy['get']?.('1')
+    expect(scripted.requests.map((request) => request.headers?.['id'])).toEqual(['1'])
+  })
+
+  it('reads a getter among its headers once for each call, on the original object', async () => {
+    const { scripted, [kind]: make } = setup()
+    const reads = new Map<object, number>()
+    const headers = {
+      get id(): string {
+        reads.set(this, (reads.get(this) ?? 0) + 1)
+        return String(reads.get(headers))
+      },
+    }
     const copy = make().$with({ headers }) as AnyStub
-    const first = copy['get']?.('1')
-    headers.id = '2'
-    await Promise.all([first, copy['get']?.('1')])
+    await Promise.all([copy['get']?.('1'), copy['get']?.('1')])
     expect(scripted.requests.map((request) => request.headers?.['id'])).toEqual(['1', '2'])
   })
 })
