@@ -1,11 +1,11 @@
-/** An event has the options that `publish` was given, even if the publisher reuses their objects at once. */
+/** `publish` and `subscribe` use their options as they were given, even if the caller reuses the objects at once. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
 import { currentCall, defineService, event, type ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
-const TENANTS = ['red', 'green', 'blue', 'pink']
+const TENANTS = Array.from({ length: 16 }, (_, index) => `tenant-${index}`)
 const Orders = defineService(
   'orders',
   { version: '1.0.0' },
@@ -42,7 +42,7 @@ it('an event that fails over to another member keeps its headers', async () => {
   await net.run(subscribe(await net.node()))
   await net.settled()
   await expectOwnTenants()
-  expect(refusals).toBeGreaterThan(0)
+  expect(refusals).toBeGreaterThan(1)
 })
 
 it('an event that waits for a new local subscription keeps its headers', async () => {
@@ -63,4 +63,14 @@ it('publish waits for the groups that its list had at the call, and returns the 
   options.handled[0] = 'mailer'
   Object.assign(options, { receipt: false })
   expect(await net.run(publishing)).toMatchObject({ groups: ['audit'] })
+})
+
+it.each([
+  ['one event', (options: { group: string }) => publisher.subscribe('orders.placed', () => {}, options)],
+  ['a contract', (options: { group: string }) => publisher.subscribe(Orders, { placed() {} }, options)],
+])('a subscription to %s reports the group that it has joined', async (_what, start) => {
+  const options = { group: 'audit' }
+  const subscribing = start(options)
+  options.group = 'mailer'
+  expect((await net.run(subscribing)).group).toBe('audit')
 })

@@ -45,7 +45,7 @@ async function provide(...names: string[]): Promise<void> {
 }
 
 async function readAll(feeds: AsyncIterable<unknown>[]): Promise<unknown[]> {
-  return (await net.run(Promise.all(feeds.map((feed) => Array.fromAsync(feed))))).flat()
+  return (await net.run(Promise.all(feeds.map((feed) => Readable.from(feed).toArray())))).flat()
 }
 
 it('a call that waits for its node is not sent to the node that its list names later', async () => {

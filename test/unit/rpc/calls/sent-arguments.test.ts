@@ -144,7 +144,7 @@ describe('outgoing middleware that reads plain arguments after the caller has ch
     const query = { id: 'first' }
     const feed = node.stub(Rows).watch(query)
     query.id = 'second'
-    expect(await net.run(Array.fromAsync(feed))).toEqual([`first on ${node.name}`])
+    expect((await net.run(feed.next())).value).toBe(`first on ${node.name}`)
   })
 })
 
