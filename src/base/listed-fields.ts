@@ -5,10 +5,10 @@
 import { isMap, isSet } from 'node:util/types'
 import { tryOrUndefined } from './errors.js'
 import { builtinModule } from './platform.js'
-import type { Schema } from './run-schema.js'
+import { runSchemaSync, type Schema } from './run-schema.js'
 import { runSchemaBounded } from './schema-sample.js'
 
-type DataSchema = Schema<{ readonly value?: unknown; readonly issues?: unknown }>
+export type DataSchema = Schema<{ readonly value?: unknown; readonly issues?: unknown }>
 
 /** The symbol is registered, so that the ESM and CJS builds of this package share it. */
 const SCHEMA = Symbol.for('shoal.error-schema')
@@ -47,6 +47,19 @@ export async function listedFields(schema: DataSchema, data: unknown): Promise<L
   if (ofModel.kind === 'listed') return ofModel
   const ofJson = await search(schema, json, RUNS_MAX)
   return ofJson.kind === 'listed' ? ofJson : search(schema, data, RUNS_MAX)
+}
+
+/**
+ * Like `listedFields`, for a caller that cannot wait. Returns `undefined` if the schema is asynchronous, refuses the data,
+ * or has a transform that reads a field which its output lacks. Throws if a check does.
+ */
+export function listedFieldsSync(schema: DataSchema, data: unknown): { readonly value: unknown } | undefined {
+  const whole = runSchemaSync(schema, data)
+  if (whole === undefined || whole.issues) return undefined
+  let hasDropped = false
+  const value = reduce(data, whole.value, () => (hasDropped = true))
+  const { isDeepStrictEqual } = builtinModule('node:util')
+  return !hasDropped || isDeepStrictEqual(runSchemaSync(schema, value), whole) ? { value } : undefined
 }
 
 /** Drops the fields that the output lacks, except those that a transform has read. `runsMax` limits the search for those. */

@@ -4,6 +4,7 @@
  * run time, accepts any method and arguments.
  */
 import type { Contract, Method, Methods, Stream } from './contract.js'
+import type { Received } from './received.js'
 
 /** A reference to a service: its name or its contract. */
 export type ServiceRef = string | Contract
@@ -36,7 +37,7 @@ type NameOf<S, K extends Kind> =
     : never
 
 type ArgsOf<S, Name> = Name extends keyof MethodsOf<S> ? Readonly<FieldOf<MethodsOf<S>[Name], 'args'>> : never
-type AnswerOf<S, Name> = Name extends keyof MethodsOf<S> ? FieldOf<MethodsOf<S>[Name], 'result'> : never
+type ResultOf<S, Name> = Name extends keyof MethodsOf<S> ? FieldOf<MethodsOf<S>[Name], 'result'> : never
 
 /** The method names that a call accepts. */
 export type GivenName<S, K extends Kind, Name> = Open<S, Name> extends never ? NameOf<S, K> : Name
@@ -49,7 +50,7 @@ export type GivenArgs<S, Name, Args extends readonly unknown[]> =
   Open<S, Name> extends never ? ArgsOf<S, Name> | (number extends Args['length'] ? Args : never) : Args
 
 /** The upper bound for the result type that a caller may specify. For a stream, it is the type of one item. */
-export type Answer<S, Name> = Open<S, Name> extends never ? AnswerOf<S, Name> : unknown
+export type Answer<S, Name> = Open<S, Name> extends never ? Received<ResultOf<S, Name>> : unknown
 
 /**
  * The input type of a contract's method: its only argument, or a tuple if the method has several arguments.
@@ -67,11 +68,12 @@ export type InputOf<C extends Contract, Name extends keyof C['methods']> =
     : never
 
 /**
- * The result type of a contract's method. For a stream, it is the type of one item.
+ * The result type of a contract's method, as the contract declares it. For a stream, it is the type of one item. A
+ * caller gets `Received<OutputOf<…>>`, which differs only if serialization changes the value.
  *
  * @example
  * ```ts
  * type User = OutputOf<typeof Users, 'get'>
  * ```
  */
-export type OutputOf<C extends Contract, Name extends keyof C['methods']> = AnswerOf<C, Name>
+export type OutputOf<C extends Contract, Name extends keyof C['methods']> = ResultOf<C, Name>

@@ -11,7 +11,7 @@ const Old = defineService(
   {
     rows: method({ input: z.strictObject({ month: z.string() }), output: z.string(), idempotent: true }),
     each: stream({ input: z.strictObject({ month: z.string() }), output: z.string() }),
-    note: method({ input: z.strictObject({ month: z.string() }), timeout: 0 }),
+    note: method({ input: z.strictObject({ month: z.string() }) }),
     dropped: method({ output: z.string() }),
   },
 )
@@ -21,7 +21,7 @@ const Next = defineService(
   {
     rows: method({ input: z.object({ month: z.string(), currency: z.string() }), output: z.string() }),
     each: stream({ input: z.object({ month: z.string(), currency: z.string() }), output: z.string() }),
-    note: method({ input: z.object({ month: z.string(), currency: z.string() }), timeout: 0 }),
+    note: method({ input: z.object({ month: z.string(), currency: z.string() }) }),
   },
 )
 
@@ -71,7 +71,7 @@ it('calls with either version of a contract reach an instance that accepts their
 
 it('one-way calls also reach an instance that accepts their arguments', async () => {
   const { web, noted } = await bothVersions()
-  for (let i = 0; i < CALLS; i++) await web.callCb(Old, 'note', [before])
+  for (let i = 0; i < CALLS; i++) await web.callCb(Old, 'note', [before], { oneWay: true })
   await until('all are noted', () => noted.length >= CALLS)
   expect(noted).toEqual(Array.from({ length: CALLS }, () => 'old'))
 })

@@ -1,0 +1,118 @@
+/** Which fields of a result, a stream item and a typed error reach the caller if their schema is from arktype. */
+import { scope, type } from 'arktype'
+import { expect, it } from 'vitest'
+import { z } from 'zod'
+import { defineService, method, type StandardSchemaV1, stream } from '../../../../src/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.js'
+
+declare const Temporal: Record<'Instant' | 'Duration', new (value: bigint | number) => object>
+
+const Id = type({ id: 'number' })
+const Tree = scope({ tree: { id: 'number', 'next?': 'tree' } }).export().tree
+const id = { id: 1 }
+const row = Object.freeze({ id: 1, secret: 'hash' })
+
+class Model {
+  values = row
+  get id(): number {
+    return this.values.id
+  }
+  toJSON(): object {
+    return this.values
+  }
+}
+
+async function received(schema: StandardSchemaV1, value: unknown) {
+  await using net = createTestNetwork()
+  const methods = { get: method({ output: schema }), list: stream({ output: schema }), add: method() }
+  const Users = defineService('users', { version: '1.0.0', errors: { TAKEN: schema } }, methods)
+  const [provider, caller] = [await net.node(), await net.node()]
+  await provider.provide(Users, {
+    get: () => value,
+    async *list() {
+      yield value
+    },
+    add: () => Promise.reject(Users.errors.TAKEN(value)),
+  })
+  await net.settled()
+  const users = caller.stub(Users)
+  return {
+    result: await net.run(users.get()),
+    item: (await net.run(users.list().next())).value,
+    data: await net.run(users.add().catch((error) => error.remote.data)),
+  }
+}
+
+it.each<[string, StandardSchemaV1, unknown, unknown]>([
+  ['an object', Id, row, id],
+  ['nested lists', type({ rows: Id.array() }), { rows: [row], total: 1 }, { rows: [id] }],
+  ['a recursive type', Tree, { ...row, next: row }, { id: 1, next: id }],
+  ['a model with getters', Id, new Model(), id],
+  ['an error', type({ message: 'string' }), new Error('no', { cause: row }), { message: 'no' }],
+  [
+    'the member of a union that a literal selects',
+    type({ ok: 'true', id: 'number' }).or({ ok: 'false', secret: 'string' }),
+    { ...row, ok: true },
+    { id: 1, ok: true },
+  ],
+  ['a union with a class', Id.or('Error'), row, id],
+  ['a union with an excluded field', type({ a: Id }).or({ b: Id, 'a?': 'never' }), { a: row }, { a: id }],
+  [
+    'an object beside a class with a constraint',
+    type({ owner: Id, 'error?': type('Error').and({ code: 'string' }) }),
+    { owner: row },
+    { owner: id },
+  ],
+  [
+    'an object with a pattern for keys',
+    type({ id: 'number', '[/^x-/]': Id }),
+    { ...row, 'x-a': row },
+    { id: 1, 'x-a': id },
+  ],
+  ['a record with a constraint on its keys', type({ '[string > 3]': Id }), { long: row }, { long: id }],
+  [
+    'a declared field of an open object',
+    type({ owner: Id, '[string]': 'unknown' }),
+    { owner: row, more: row },
+    { owner: id, more: row },
+  ],
+])('the caller gets only the declared fields of %s', async (_name, schema, value, expected) => {
+  expect(await received(schema, value)).toStrictEqual({ result: expected, item: expected, data: expected })
+})
+
+it.each<[string, StandardSchemaV1, unknown, unknown]>([
+  ['spreads its input', Id.pipe((user) => ({ ...user, url: '/' })), row, { id: 1, url: '/' }],
+  ['loads a row for a second schema', type('number').pipe(() => row, Id), 1, id],
+])('the caller gets no undeclared field from a pipe that %s', async (_name, schema, value, expected) => {
+  const { result, item } = await received(schema, value)
+  expect([result, item]).toEqual([expected, expected])
+})
+
+it.each<[string, StandardSchemaV1, unknown]>([
+  ['an instance in a union', Id.or('Map'), new Map([['a', row]])],
+  ['a key with a constraint beside a declared field', type({ id: 'number', '[string > 3]': 'string' }), row],
+  ['a nested zod schema without a JSON Schema', type({ a: z.object({ at: z.date() }) }), { a: { at: new Date(0) } }],
+  ['a tuple with a last element', type(['...', Id.array(), { total: 'bigint' }]), [id, { total: 1n }]],
+])('%s arrives whole', async (_name, schema, value) => {
+  expect(await received(schema, value)).toEqual({ result: value, item: value, data: value })
+})
+
+it('Temporal values arrive whole beside a field that is removed', async () => {
+  const [at, span] = [new Temporal.Instant(1n), new Temporal.Duration(2)]
+  const schema = type({ at: type.instanceOf(Temporal.Instant), span: { years: 'number' } })
+  for (const each of Object.values(await received(schema, { ...row, at, span }))) {
+    expect(each).toEqual({ at: expect.any(Temporal.Instant), span: expect.any(Temporal.Duration) })
+    expect(JSON.stringify(each)).toBe(JSON.stringify({ at, span }))
+  }
+})
+
+it.each<[string, StandardSchemaV1]>([
+  ['cannot convert it', type({ at: type('Date').and({ zone: 'string' }) })],
+  ['is too old', { '~standard': { version: 1, vendor: 'arktype', validate: (value) => ({ value }) } }],
+])('a contract refuses a schema whose fields are unknown because arktype %s', (_name, schema) => {
+  const problem = /has no JSON Schema.*use arktype 2\.1\.28 or later/
+  expect(() => method({ output: schema })).toThrow(problem)
+  expect(() => stream({ output: schema })).toThrow(problem)
+  expect(() => defineService('users', { version: '1.0.0', errors: { TAKEN: schema } }, {})).toThrow(problem)
+  expect(() => method({ input: schema })).not.toThrow()
+})
