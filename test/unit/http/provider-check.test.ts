@@ -1,8 +1,18 @@
 /** When the gateway applies the schemas of a route itself, and what it leaves to a provider with the contract. */
+import { type } from 'arktype'
+import * as v from 'valibot'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
-import { type Contract, currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.js'
+import {
+  type Contract,
+  currentCall,
+  defineService,
+  method,
+  type ProvideOptions,
+  type ShoalNode,
+  stream,
+} from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { json } from '../../support/http/http-shop.js'
 
@@ -23,8 +33,8 @@ afterEach(() => net.close())
 const contractOf = (run: Contract['methods'][string]): Contract =>
   defineService('shop', { version: '1.0.0', versions: 'any' }, { run })
 
-async function provide(service: Contract | string, run: (input: never) => unknown) {
-  const registration = await net.run(provider.provide(service as string, { run }))
+async function provide(service: Contract | string, run: (input: never) => unknown, options?: ProvideOptions) {
+  const registration = await net.run(provider.provide(service as string, { run }, options))
   await net.settled()
   return registration
 }
@@ -91,12 +101,55 @@ describe('for a provider without the contract, the gateway', () => {
     expect(await send()).toEqual([200, '{"id":1}'])
     await net.run(first.stop())
     await provide('shop', () => ROW)
-    await net.advance(1_000)
     expect(await send()).toEqual([200, '{"id":1}'])
+  })
+
+  it.each(['another', 'its own'])('applies the schemas to a provider with a version on %s node', async (where) => {
+    if (where === 'its own') provider = web
+    const received: unknown[] = []
+    await provide('shop', (input) => received.push(input) && ROW, { version: '1.0.0' })
+    const send = clientOf(contractOf(method({ http: 'POST /', input: Id, output: Id })))
+    expect((await send(json({ id: 'one' })))[0]).toBe(400)
+    expect([await send(json(ROW)), received]).toEqual([[200, '{"id":1}'], [{ id: 1 }]])
+  })
+
+  it('removes unlisted fields, and converts no value, if the output has no JSON Schema', async () => {
+    await provide('shop', () => [ROW])
+    const cents = v.pipe(
+      v.number(),
+      v.transform((euros) => euros * 100),
+    )
+    const output = v.array(v.object({ id: cents }))
+    expect(await clientOf(contractOf(method({ http: 'GET /', output })))()).toEqual([200, '[{"id":1}]'])
+  })
+
+  it.each([
+    ['is asynchronous', v.objectAsync({ id: v.number() })],
+    ['refuses the result', v.object({ id: v.string() })],
+    [
+      'renames a field',
+      v.pipe(
+        v.object({ id: v.optional(v.number()) }),
+        v.transform(({ id }) => ({ key: id })),
+      ),
+    ],
+  ])('responds with 500 and names the remedy if an output without a JSON Schema %s', async (_name, output) => {
+    const faults: string[] = []
+    web.on('fault', ({ message }) => faults.push(message))
+    await provide('shop', () => ROW)
+    const [status, body] = await clientOf(contractOf(method({ http: 'GET /', output })))()
+    expect([status, body]).toEqual([500, expect.not.stringContaining('hash')])
+    expect(faults).toEqual([expect.stringContaining('pass the contract to provide')])
   })
 })
 
 describe('for a provider with the contract, the gateway', () => {
+  it('removes the undeclared fields of an arktype output, which an earlier release sends', async () => {
+    await provide(contractOf(method()), () => ROW)
+    const output = type({ id: 'number' })
+    expect(await clientOf(contractOf(method({ http: 'GET /', output })))()).toEqual([200, '{"id":1}'])
+  })
+
   it('passes on a field that only a newer contract lists', async () => {
     await provide(contractOf(method({ output: Id.extend({ added: z.int() }) })), () => ({ ...ROW, added: 2 }))
     expect(await clientOf(contractOf(method({ http: 'GET /', output: Id })))()).toEqual([200, '{"id":1,"added":2}'])
