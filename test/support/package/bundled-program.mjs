@@ -41,7 +41,7 @@ async function postForm(node) {
 async function main() {
   const options = { cluster: 'bundled', bind: '127.0.0.1:0', keys: [new Uint8Array(32).fill(7)] }
   const server = await createNode(options)
-  await server.provide('users', new Users(), { version: '1.2.0' })
+  await server.provide('users', new Users(), { version: '1.2.0', only: ['get', 'fail', 'all'] })
   await server.provide(Forms, { send: (form) => form })
   const client = await createNode({ ...options, seeds: [server.address] })
   await client.waitForServices(['users', 'forms'])

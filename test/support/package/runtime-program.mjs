@@ -45,5 +45,5 @@ class Guest extends EventEmitter {
   }
 }
 
-await node.provide('guest', new Guest())
+await node.provide('guest', new Guest(), { only: ['echo', 'who', 'count', 'callHost', 'publish', 'setTls'] })
 console.log(JSON.stringify({ address: node.address, healthAddress: node.healthAddress }))

@@ -72,6 +72,11 @@ describe('middleware that catches the failure of a stream', () => {
     while (values.length > 0) expect(await read([])).toEqual([])
     expect([logger.destroyed, dropped]).toEqual([false, []])
   })
+
+  it.each([[null], [[]], ['logged'], [new PassThrough()]])('fails the stream after an item (%#)', async (value) => {
+    const { read } = await returning(value)
+    await expect(read([1])).rejects.toThrow('catch the error in the handler')
+  })
 })
 
 describe('middleware that does not await next()', () => {

@@ -148,7 +148,7 @@ it('can also be a method of a class instance, or middleware', async () => {
     throw away()
   }
   const third = await net.node({ name: 'third' })
-  await sick?.provide('shop', shop)
+  await sick?.provide('shop', shop, { only: ['get'] })
   await third.provide('shop', { get: () => 'never' }, { use: [guard] })
   await well?.provide('shop', { get: () => 'done' })
   await web?.waitForServices(['shop'], { min: 3 })
