@@ -92,7 +92,8 @@ describe.each(['typescript', 'tsc'])('with the compiler of the package %s', (com
 
   it('one error names the two breaking changes among 300 changed methods', () => {
     expect(output.trim().split('\n')).toEqual([expect.stringMatching(/^check\.mts.*missing the following properties/)])
-    expect(JSON.parse(`[${output.split(">': ")[1]}]`).sort()).toEqual([
+    // The compiler may truncate the type before the list.
+    expect(JSON.parse(`[${output.split(/': (?=")/)[1]}]`).sort()).toEqual([
       "event changed: data.state can now be 'held'",
       'refund299: arguments[0].amount was removed',
     ])
