@@ -29,6 +29,7 @@ export async function runCommand(words: readonly string[], env: Environment, scr
   if (command === undefined)
     throw new CliError('usage', `unknown command '${line.name}'; to list the commands, run: npx shoal --help`)
 
+  checkEncoding(words)
   checkCommandLine(line, command.usage, optionsOf(command))
   try {
     await command.run(invocation, ...line.args)
@@ -37,4 +38,12 @@ export async function runCommand(words: readonly string[], env: Environment, scr
       throw new CliError('usage', `${error.nameMismatch}; ${CERTIFICATE_ADVICE}`)
     throw error
   }
+}
+
+/** Node.js replaces the bytes of an argument that are not UTF-8. The error omits the argument, which may be a secret. */
+function checkEncoding(words: readonly string[]): void {
+  const index = words.findIndex((word) => word.includes('\ufffd'))
+  if (index < 0) return
+  const fix = 'convert it to UTF-8. In JSON, write the replacement character as \\ufffd'
+  throw new CliError('usage', `argument ${index + 1} after 'shoal' is not valid UTF-8: ${fix}`)
 }

@@ -1,5 +1,6 @@
 /** Tests terminal formatting and the resolution of CLI settings. */
 import { readFileSync } from 'node:fs'
+import { Temporal } from 'temporal-polyfill'
 import { describe, expect, it } from 'vitest'
 import { parseCommandLine, textOption } from '../../../src/cli/arguments.js'
 import { ALL_OPTIONS } from '../../../src/cli/command-table.js'
@@ -15,6 +16,11 @@ describe('terminal formatting', () => {
     expect(jsonLine(value)).toBe('{"name":"\\u001b\\u009b\\u202e","size":"5","ids":[1]}')
     expect(JSON.parse(jsonLine({ name: value.name }))).toEqual({ name: value.name })
     expect(jsonLine(undefined)).toBe('null')
+  })
+
+  it('writes a Temporal value as its text in JSON, even as the key of a Map', () => {
+    const day = Temporal.PlainDate.from('2030-01-31')
+    expect(jsonLine(new Map([[day, new Set([day])]]))).toBe('{"2030-01-31":["2030-01-31"]}')
   })
 
   it('aligns columns, and fills empty cells', () => {

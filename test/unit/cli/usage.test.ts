@@ -22,6 +22,10 @@ it('rejects invalid arguments with exit code 2 and a hint, without contacting th
     [['call', 'orders.place', '[1,-Infinity]'], 'JSON has no -Infinity'],
     [['call', 'orders.place', 'NaN'], 'JSON has no NaN'],
     [['call', 'orders.place', '{item:"[NaN]"}'], 'keys and strings need double quotes'],
+    [['call', 'shops.rename', '"Caf\ufffd"'], "argument 3 after 'shoal' is not valid UTF-8"],
+    [['call', 'shops.get', '--key', 'Caf\ufffd'], "argument 4 after 'shoal' is not valid UTF-8"],
+    [['publish', 'shops.renamed', '"Caf\ufffd"'], 'write the replacement character as \\ufffd'],
+    [['call', 'shops.rename', '"Café \\ufffd"', '--timeout', 'soon'], 'number of seconds'],
     [['bench', '--calls', '0'], 'whole number'],
   ]
   for (const [words, message] of refusals) {
