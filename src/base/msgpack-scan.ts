@@ -221,9 +221,7 @@ export class MsgpackScan {
     const start = at + 1 + width
     const size = width === 0 ? type - 0xa0 : this.#size(at + 1, width)
     for (let i = 0; i < size; i++) {
-      const char = this.#bytes[start + i] ?? 0
-      if (!isDigit(char)) return isOverlong(char, this.#bytes[start + i + 1] ?? 0)
-      if (i === INDEX_DIGITS_MAX) return false
+      if (i === INDEX_DIGITS_MAX || !isDigit(this.#bytes[start + i] ?? 0)) return false
     }
     return size > 0
   }
@@ -271,14 +269,6 @@ export class MsgpackScan {
     this.#result.fault ??= fault
     return STOP
   }
-}
-
-/**
- * Whether these bytes start an overlong UTF-8 sequence. Encoders never write one, but a lenient decoder may decode it
- * to a digit.
- */
-function isOverlong(byte: number, next: number): boolean {
-  return byte === 0xc0 || ((byte === 0xe0 || byte === 0xf0) && (next & 0x3f) === 0)
 }
 
 /**

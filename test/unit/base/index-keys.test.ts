@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { decodeMeta, encodeMeta } from '../../../src/registry/records/codec.js'
 import { copyPlainData, type PlainData } from '../../../src/registry/records/plain-data.js'
@@ -16,9 +17,6 @@ describe.each([
     ['9', [0xa1, 0x39], true],
     ['4294967294', [0xaa, ...Buffer.from('4294967294')], true],
     ['9 with a str8 header', [0xd9, 1, 0x39], true],
-    ['9 in two bytes', [0xa2, 0xc0, 0xb9], true],
-    ['9 in three bytes', [0xa3, 0xe0, 0x80, 0xb9], true],
-    ['9 in four bytes', [0xa4, 0xf0, 0x80, 0x80, 0xb9], true],
     ['eleven digits', [0xab, ...Buffer.from('12345678901')], false],
     ['an empty key before a value that looks like a digit', [0xd9, 0], false],
     ['a letter of three bytes', [0xa3, 0xe0, 0xa4, 0x85], false],
@@ -43,6 +41,15 @@ describe.each([
     expect(trip(deeper)).toStrictEqual(deeper)
   })
 
+  // The memory estimate would not recognize these keys as an index.
+  it.each([
+    ['two', [0xa2, 0xc0, 0xb9]],
+    ['three', [0xa3, 0xe0, 0x80, 0xb9]],
+    ['four', [0xa4, 0xf0, 0x80, 0x80, 0xb9]],
+  ])('are rejected if a digit of a key is encoded in %s bytes', (_count, key) => {
+    expect(() => codec.decode(Uint8Array.of(0x81, ...key, 0x35))).toThrow('a key of a record is not valid UTF-8')
+  })
+
   it('are rejected if a key is encoded as a number', () => {
     expect(() => codec.decode(Uint8Array.of(0x81, 0xcd, 3, 255, 0))).toThrow(/a key of a record is not a string/)
   })
@@ -64,10 +71,11 @@ describe('objects with index-like keys', () => {
     ['ports', { 8080: 'http', 443: 'https', 80: { open: true } }],
     ['keys that are not canonical indexes', { '007': 1, '1x': 2, '-1': 3, ' 1': 4 }],
     ['a zero byte', { '\0': 1, '\0\0': 2, '\x001': 3, 1: 4 }],
+    ['keys that the msgpack library reserves', { constructor: 'lotus', prototype: 1, '\0prototype': 2, 1: 4 }],
   ])('survive a round trip in metadata, and encode to the same bytes on every node: %s', (_what, nested) => {
     const bytes = encodeMeta({ nested })
     const meta = decodeMeta(bytes)?.meta ?? {}
-    expect(meta).toStrictEqual({ nested })
+    expect(isDeepStrictEqual(meta, { nested })).toBe(true)
     const own = copyPlainData({ nested }, { depthMax: 8, weightMax: 1_000 })
     expect(encodeMeta(meta)).toEqual(own.ok && encodeMeta(own.value as ServiceMeta))
   })

@@ -26,6 +26,10 @@ describe('tags', () => {
     )
   })
 
+  test.each(['constructor', 'prototype', '\u{10000}', '\u{10000}prototype'])('keep the key %s', (key) => {
+    expect(Object.entries(decodeTags(encodeTags({ [key]: 'x' })))).toEqual([[key, 'x']])
+  })
+
   test('are rejected above 512 bytes, with the size and the limit in the error', () => {
     const fitting = { key: 'v'.repeat(META_BYTES_MAX - 9) }
     expect(encodeTags(fitting)).toHaveLength(META_BYTES_MAX)
