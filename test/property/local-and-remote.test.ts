@@ -5,8 +5,10 @@
 import { deserialize, serialize } from 'node:v8'
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { temporalName } from '../../src/base/temporal.js'
 import { type CodecChoice, isRpcError, type RpcError, type ShoalNode } from '../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { describeTemporal, temporalValue } from '../support/rpc/temporal-values.js'
 import { longerForRelease, TEST_SEED } from '../support/suite-size.js'
 
 class Money {
@@ -33,6 +35,7 @@ type Make = () => unknown
 const leaf = fc.oneof(
   fc.oneof(fc.string(), fc.double(), fc.bigInt(), fc.constantFrom(null, undefined, true)).map((value) => () => value),
   fc.nat().map((ms) => () => new Date(ms)),
+  temporalValue.map((value) => () => value),
   fc.uint8Array({ maxLength: 100 }).map((bytes) => () => Buffer.from(bytes)),
 )
 const WRAPPERS: ((inner: unknown) => unknown)[] = [
@@ -80,7 +83,7 @@ const { value } = fc.letrec<{ value: Make }>((tie) => ({
 const change = fc.array(fc.nat(5), { minLength: 1, maxLength: 4 })
 
 function apply(value: unknown, [step, ...rest]: readonly number[]): void {
-  if (typeof value !== 'object' || value === null || step === undefined) return
+  if (typeof value !== 'object' || value === null || step === undefined || temporalName(value) !== undefined) return
   const parts = value instanceof Map || value instanceof Set ? [...value.values()] : Object.values(value)
   apply(parts[step % parts.length], rest)
   if (value instanceof Date) value.setTime(step)
@@ -159,6 +162,7 @@ function summaryOf(error: RpcError): object {
 function withoutFunctions(value: unknown, seen = new Set<unknown>()): unknown {
   if (typeof value === 'function') return 'a function'
   if (typeof value !== 'object' || value === null || value instanceof Date || value instanceof Uint8Array) return value
+  if (temporalName(value) !== undefined) return describeTemporal(value)
   if (seen.has(value)) return 'a shared object'
   seen.add(value)
   const parts = value instanceof Map || value instanceof Set ? [...value] : Object.entries(value)

@@ -10,6 +10,7 @@ import { isBundled } from '../../../src/rpc/codec/bundle.js'
 import { MsgpackCodec, type PayloadCodec, PlainCodec } from '../../../src/rpc/codec/codec.js'
 import type { PayloadForm } from '../../../src/rpc/codec/writer.js'
 import { TEST_SEED } from '../suite-size.js'
+import { temporalValue } from './temporal-values.js'
 
 const seed = TEST_SEED
 const limits = { payloadBytesMax: 100_000, decodedBytesMax: 20_000 }
@@ -33,6 +34,7 @@ const rareLeaf = fc.oneof(
   fc.bigInt(),
   fc.tuple(fc.bigInt(-2n, 2n), fc.bigInt(0n, 66n), fc.bigInt(-1n, 1n)).map(([sign, bits, off]) => (sign << bits) + off),
   fc.constantFrom(`\ufeff${'b'.repeat(60)}`, `${'é'.repeat(20)}\ud800`, `${'r'.repeat(40)}\ufffd`, new URL('a:b')),
+  temporalValue,
   fc.float64Array({ maxLength: 4 }),
   fc.constantFrom<unknown>(() => 1, Symbol('s'), new Error('e'), new (class Account {})(), Object.create(null)),
 )
@@ -41,6 +43,7 @@ const key = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 12 }),
   fc.nat({ max: 3_000 }).map(String),
   fc.constantFrom('\0', '\x001', '007', '4294967294', '4294967295', `${'k'.repeat(60)}\ud800`),
+  fc.constantFrom('prototype', '\0constructor', 'k\ud800'),
 )
 /** Generates objects that often have the same keys, or the same first keys. */
 const similarObjects = (value: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> =>
