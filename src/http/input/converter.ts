@@ -11,7 +11,7 @@ import { accepts, type JsonSchema, keepsUnlistedFields, NATIVE } from '../json-s
 import { isExactNumber, parseJsonScalar, parseText, toJson } from '../values.js'
 import { takesContent, takesFile } from './form-parts.js'
 import { FORM, isJsonPart, Param, type ParamValue, tryPathObjectOf } from './param-tree.js'
-import { type Branch, isList, isObject, type Shape, shapeOf } from './shape.js'
+import { type Branch, isList, isObject, isTemporal, type Shape, shapeOf } from './shape.js'
 
 /** A value as one branch reads it. The fit with the lowest `errors` wins, and then the fit with the lowest `rank`. */
 interface Fit {
@@ -32,7 +32,7 @@ const ERRORS = { refusal: 1, invalid: 2, literal: 1_000, type: Number.POSITIVE_I
 /** Bounds the list items that a form can produce, which its limit on fields does not. No URL has this many commas. */
 const COMMAS_MAX = 10_000
 /** Text that is valid as several types becomes the first of them. */
-const TYPE_ORDER = ['string', 'integer', 'number', 'boolean', 'null', 'bigint', 'date', 'bytes']
+const TYPE_ORDER = ['string', 'integer', 'number', 'boolean', 'null', 'bigint', 'date', 'Temporal', 'bytes']
 const RANKS = { booleanAlias: 9, valueAsList: 10, emptyAsNull: 50, implied: 100, unknownKey: 10_000 } as const
 
 /**
@@ -348,7 +348,7 @@ function tryFile(branch: Branch, param: Param): Fit | undefined {
 }
 
 function fitScalar(branch: Branch, value: unknown, checksLimits: boolean): Fit {
-  const rank = TYPE_ORDER.indexOf(branch.type)
+  const rank = TYPE_ORDER.indexOf(isTemporal(branch.type) ? 'Temporal' : branch.type)
   if (branch.values?.includes(value) === false) return fitOf(value, ERRORS.literal, rank)
   return fitOf(value, checksLimits && !branch.allows(value) ? ERRORS.invalid : 0, rank)
 }

@@ -6,6 +6,7 @@
  * run on the input, with a getter in place of each inexact number.
  */
 import { runSchemaBounded } from '../../base/schema-sample.js'
+import { temporalName } from '../../base/temporal.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { badRequest } from '../responses/problem.js'
 import { toJson } from '../values.js'
@@ -48,6 +49,7 @@ function copyOf(value: unknown, propertyOf: (marker: symbol) => PropertyDescript
   // The whole input and the items of a `Set` or a `Map` are not properties, so they count as read.
   if (typeof value === 'symbol') return propertyOf(value).get?.()
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
+  if (temporalName(value) !== undefined) return value
   if (value instanceof Date) return new Date(value)
   if (value instanceof Set) return new Set([...value].map((item) => copyOf(item, propertyOf)))
   if (value instanceof Map) return new Map([...value].map(([key, item]) => [key, copyOf(item, propertyOf)]))

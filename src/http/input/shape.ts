@@ -138,6 +138,10 @@ export function isObject({ type }: Branch): boolean {
   return type === 'object' || type === 'map'
 }
 
+export function isTemporal(type: string): boolean {
+  return type.startsWith('Temporal.')
+}
+
 /** Returns the shape of `schema`, which is `root` or a part of it. */
 export function shapeOf(schema: JsonSchema, root: JsonSchema = schema): Shape {
   // Equal shapes are shared, because a recursive schema would otherwise need new ones for every path through it.
@@ -157,7 +161,9 @@ function toBranches(alternatives: readonly JsonSchema[][], shapeOf: ShapeOf): Sh
   const isOpaque = alternatives.flat().some((part) => OPAQUE in part)
   return alternatives.flatMap((parts) => {
     const keepsText = parts.some((part) => part[OPAQUE] === PREPROCESSED_SCHEMA[OPAQUE])
-    return commonTypesOf(parts).map((type) => new Branch(type, parts, shapeOf, { isOpaque, keepsText }))
+    // A `z.preprocess` function before a Temporal class parses the text itself, even that of a JSON body.
+    const types = commonTypesOf(parts).map((type) => (keepsText && isTemporal(type) ? 'string' : type))
+    return types.map((type) => new Branch(type, parts, shapeOf, { isOpaque, keepsText }))
   })
 }
 

@@ -1,5 +1,6 @@
 /** Encodes the result of a call as an HTTP reply, independently of the server that sends it. */
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types'
+import { temporalName } from '../../base/temporal.js'
 import type { Route } from '../routes.js'
 import { JSON_TYPE, toJson } from '../values.js'
 import type { Problem } from './problem.js'
@@ -56,12 +57,15 @@ export function replyOf(route: Route, result: unknown, handlerType?: string): Re
 
 /**
  * Prepares a result or a stream item for a body of the given media type. Binary data becomes a `Uint8Array`. Other typed
- * arrays are also lists of numbers, so they count as binary only for a type that is neither text nor JSON.
+ * arrays are also lists of numbers, so they count as binary only for a type that is neither text nor JSON. A Temporal
+ * value becomes its text for any type but JSON.
  */
 export function contentOf(value: unknown, type: string | undefined): unknown {
-  if (isUint8Array(value) || typeof value !== 'object') return value
+  if (isUint8Array(value) || typeof value !== 'object' || value === null) return value
   if (isAnyArrayBuffer(value)) return new Uint8Array(value)
-  if (!ArrayBuffer.isView(value) || type === undefined || /json/i.test(type) || TEXT_TYPE.test(type)) return value
+  if (type === undefined || /json/i.test(type)) return value
+  if (temporalName(value) !== undefined) return String(value)
+  if (!ArrayBuffer.isView(value) || TEXT_TYPE.test(type)) return value
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
 }
 
