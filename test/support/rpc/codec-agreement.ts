@@ -232,7 +232,10 @@ function withPadding(bytes: Uint8Array): Uint8Array {
   return whole
 }
 
-/** Randomly deletes, inserts and overwrites bytes. */
+/**
+ * Randomly deletes, inserts and overwrites bytes. The result has no surrogate in UTF-8, which the codecs read differently
+ * on purpose: the default codec keeps it in a short string, and the library of the reference replaces it.
+ */
 function corrupt(sample: Uint8Array, random: Random): Uint8Array {
   const bytes = [...sample.subarray(0, 600)]
   for (let edits = randomInt(random, 5); edits > 0; edits--) {
@@ -243,5 +246,5 @@ function corrupt(sample: Uint8Array, random: Random): Uint8Array {
     else if (kind === 2) bytes[at] = 0x80 + randomInt(random, 128)
     else if (at < bytes.length) bytes[at] = randomInt(random, 256)
   }
-  return Uint8Array.from(bytes)
+  return Uint8Array.from(bytes, (byte, at) => (byte === 0xed && ((bytes[at + 1] ?? 0) & 0xe0) === 0xa0 ? 0xec : byte))
 }
