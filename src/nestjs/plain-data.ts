@@ -4,6 +4,7 @@
  * serialize stay unchanged.
  */
 import { isAnyArrayBuffer, isDate, isMap, isNativeError, isSet } from 'node:util/types'
+import { temporalName } from '../base/temporal.js'
 
 /** Stops the recursion if a `toJSON` or a getter creates new nested objects without end. */
 const DEPTH_MAX = 1_000
@@ -93,6 +94,6 @@ function needsConversion(value: unknown): value is object {
   if (Symbol.asyncIterator in value) return false // a call can send a stream as it is
   // The common cases come first, because each of the remaining checks is a call into the runtime.
   if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) return true
-  if (ArrayBuffer.isView(value) || isAnyArrayBuffer(value)) return false
+  if (ArrayBuffer.isView(value) || isAnyArrayBuffer(value) || temporalName(value) !== undefined) return false
   return !isDate(value) && !isMap(value) && !isSet(value) && !isNativeError(value)
 }

@@ -1,3 +1,4 @@
+import { Temporal } from 'temporal-polyfill'
 import { expect, it } from 'vitest'
 import { plainData } from '../../../src/nestjs/plain-data.js'
 
@@ -17,4 +18,9 @@ it('converts instances inside arrays, drops methods, and keeps the values that s
   const copy = plainData({ items: [new Item(), { toJSON: () => 'milk' }], kept }) as { kept: unknown[] }
   expect(copy).toStrictEqual({ items: [{ name: 'tea' }, 'milk'], kept })
   for (const [index, value] of kept.entries()) expect(copy.kept[index]).toBe(value)
+})
+
+it('keeps a Temporal value, which the codec sends with its class', () => {
+  const due = new Temporal.PlainDate(2030, 1, 1)
+  expect((plainData({ due }) as { due: unknown }).due).toBe(due)
 })
