@@ -14,7 +14,7 @@ export function sheddingTimeouts(node: ShoalNode): (route: Route) => number | un
   let refreshAt = Number.NEGATIVE_INFINITY
   return ({ contract, definition }) => {
     if (definition.kind !== 'method' || definition.schemas?.upload === true) return undefined
-    if (definition.loadShedding === false || definition.timeout === 0) return undefined
+    if (definition.loadShedding === false) return undefined
     const before = systemClock.monotonicMs()
     const now = node.clock.now()
     // A node in virtual time must behave the same however busy the real event loop is.
