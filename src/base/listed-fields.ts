@@ -4,7 +4,7 @@
  */
 import { isMap, isSet } from 'node:util/types'
 import { tryOrUndefined } from './errors.js'
-import { builtinModule } from './platform.js'
+import { isSameValue } from './plain-value.js'
 import { runSchemaSync, type Schema } from './run-schema.js'
 import { runSchemaBounded } from './schema-sample.js'
 
@@ -58,21 +58,19 @@ export function listedFieldsSync(schema: DataSchema, data: unknown): { readonly 
   if (whole === undefined || whole.issues) return undefined
   let hasDropped = false
   const value = reduce(data, whole.value, () => (hasDropped = true))
-  const { isDeepStrictEqual } = builtinModule('node:util')
-  return !hasDropped || isDeepStrictEqual(runSchemaSync(schema, value), whole) ? { value } : undefined
+  return !hasDropped || isSameValue(runSchemaSync(schema, value), whole) ? { value } : undefined
 }
 
 /** Drops the fields that the output lacks, except those that a transform has read. `runsMax` limits the search for those. */
 async function search(schema: DataSchema, data: unknown, runsMax: number): Promise<Listed> {
   const whole = await parse(schema, () => data)
   if (whole.kind !== 'parsed') return whole
-  const { isDeepStrictEqual } = builtinModule('node:util')
   // A schema rejects NaN in a field that it lists, even if the field is optional.
   const isUnlisted = async (isDropped: (name: string) => boolean): Promise<boolean> => {
     const parsed = await parse(schema, () => reduce(data, whole.value, isDropped, Number.NaN))
     if (parsed.kind !== 'parsed') return false
     // Another output means nothing if the output always varies, as a generated ID does.
-    return isDeepStrictEqual(whole, parsed) || !isDeepStrictEqual(whole, await parse(schema, () => data))
+    return isSameValue(whole, parsed) || !isSameValue(whole, await parse(schema, () => data))
   }
   const [names, read] = [new Set<string>(), new Set<string>()]
   const isDropped = (name: string): boolean => names.add(name) && !read.has(name)
@@ -132,7 +130,7 @@ function reduce(input: unknown, output: unknown, isDropped: (name: string) => bo
 function isCopiedInstance(input: object, output: object, reduced: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(input)
   if (prototype === Object.prototype || prototype !== Object.getPrototypeOf(output)) return false
-  return builtinModule('node:util').isDeepStrictEqual(reduced, { ...input })
+  return isSameValue(reduced, { ...input })
 }
 
 /** Whether an object is sent without fields, as bytes, a date or a Decimal are. */

@@ -9,7 +9,7 @@ import type { ShoalError } from '../../base/errors.js'
 import type { FaultReasons } from '../../base/fault-reasons.js'
 import { createFault } from '../../base/faults.js'
 import { describe, pathText } from '../../base/names.js'
-import { builtinModule } from '../../base/platform.js'
+import { isSameValue } from '../../base/plain-value.js'
 import { whenSettled } from '../../base/promises.js'
 import { schemaFaults } from '../../base/schema-faults.js'
 import { runSchemaBounded } from '../../base/schema-sample.js'
@@ -63,8 +63,7 @@ export class ContractCheck {
     return whenSettled(output, (data): StampedData => {
       let paths = input === undefined ? '' : null
       // `publish` must not wait for an asynchronous schema twice, so only data that it left unchanged is checked.
-      if (output instanceof Promise)
-        paths = this.#sent.tryTake(this.#now()) && builtinModule('node:util').isDeepStrictEqual(given, data) ? '' : null
+      if (output instanceof Promise) paths = this.#sent.tryTake(this.#now()) && isSameValue(given, data) ? '' : null
       else this.#sample(this.#sent, data, (issues) => (paths = [...issues.keys()].join('\n')))
       return { data, stamp: [textOf(version), textOf(paths)] }
     })
