@@ -113,6 +113,7 @@ export class Timer {
 export class Timers {
   /** While this is set, only the kinds with `runsAfterLeave` run. */
   hasLeft: boolean = false
+  #rejoinedAt = Number.NEGATIVE_INFINITY
   /** Lets a simulator suspend a kind, as a blocked send suspends a goroutine of memberlist. */
   isSuspended: ((kind: TimerKind) => boolean) | undefined
   readonly #lanes: readonly Lane[] = Object.entries(KINDS).map(([kind, options]) => ({
@@ -145,7 +146,13 @@ export class Timers {
       const at = lane.loop === undefined ? earliestOf(lane) : (lane.loop.nextDeadline() ?? NEVER)
       if (at < next && this.#isRunning(lane)) next = at
     }
-    return next
+    return Math.max(next, this.#rejoinedAt)
+  }
+
+  /** Runs all kinds again. Deadlines that passed meanwhile are due now, or the driver would take their age for a stall. */
+  handleRejoin(now: number): void {
+    this.hasLeft = false
+    this.#rejoinedAt = now
   }
 
   /** Fires each timer that is due, once. A timer that is due again afterwards fires on the next call. */
