@@ -13,8 +13,8 @@ export function keysFrom(env: Environment): string[] | undefined {
   const path = settingFrom(env, 'SHOAL_KEYS_FILE')
   if (path === undefined) return listed
   if (path === '') return listed ?? []
-  // Brackets are dropped, so that the file can be a JSON array, like Serf's keyring file.
-  const stored = splitSeeds(readSettingFile('SHOAL_KEYS_FILE', path).replace(/#.*|[[\]]/g, ' '))
+  // Comments are dropped, and so are brackets, so that the file can be a JSON array, like Serf's keyring file.
+  const stored = splitSeeds(readSettingFile('SHOAL_KEYS_FILE', path).replace(/^\s*;.*|#.*|[[\]]/gm, ' '))
   if (stored.length === 0)
     throw invalidOption(`the file '${path}' in SHOAL_KEYS_FILE holds no key: write one key per line, the primary first`)
   // An entrypoint script may have copied the file into the variable.
