@@ -132,7 +132,7 @@ it('an invalid timeout is rejected before anything is drained, stopped or left',
   expect([registration.status, a.health().ready, process.listenerCount('SIGUSR2')]).toEqual(['running', true, 0])
 })
 
-it.each([[[]], ['SIGTERM'], [['SIGTERM', 'sigint']], [['SIGKILL']], [[15]]])(
+it.each([[[]], ['SIGTERM'], [['SIGTERM', 'sigint']], [['SIGTERM', undefined]], [['SIGKILL']], [[15]]])(
   'closeOnSignal rejects the signal list %j, which could never fire',
   async (signals) => {
     const a = await nodes.start('a')
