@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { CertificateAuthority, type Identity } from '../../../harness/certificates.js'
 import { systemRuntime } from '../../../src/base/runtime.js'
 import { startClient } from '../../../src/client/create-client.js'
-import { createClient, type NodeOptions, type ShoalNode } from '../../../src/index.js'
+import { createClient, createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
 import { startNode } from '../../../src/node/create-node.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { runCli } from '../../support/cli/run-cli.js'
@@ -55,6 +55,26 @@ describe.skipIf(process.platform === 'win32')('setTls', () => {
     server.setTls(Object.create(issue('server')))
     expect([await serves(server, api), await serves(server, issue('api'))]).toEqual([false, true])
     expect(faults).toEqual([])
+  })
+
+  it('lets a client remove the CA of the list that it keeps', async () => {
+    const tls = { ...issue('server', next), ca: BOTH }
+    await using server = await createNode({ cluster: CLUSTER, name: 'server', bind: '127.0.0.1:0', rpc: { tls } })
+    const warn = vi.fn()
+    await using client = await createClient({
+      cluster: CLUSTER,
+      name: 'api',
+      seeds: [server.address],
+      rpc: { tls: { ...issue('api'), ca: BOTH, crl: root.crl() } },
+      logger: { debug() {}, info() {}, warn, error: warn },
+    })
+    client.setTls(issue('api', next))
+    // A client fetches a large meta over a connection of its own, which must get the same certificates.
+    await server.provide('users', { get: () => 'Ada' }, { meta: { notes: 'too large for gossip'.repeat(200) } })
+    await client.waitForServices(['users'])
+    expect(warn.mock.calls.filter(([text]) => /rpc\.tls/.test(text))).toEqual([])
+    const users = client.stub<{ get(): string }>('users', { ...CALL, where: ({ meta }) => 'notes' in meta })
+    expect(await users.get()).toBe('Ada')
   })
 
   it('replaces a list that it is given, and keeps no verifyName', async () => {
@@ -169,6 +189,30 @@ describe.skipIf(process.platform === 'win32')('SHOAL_TLS_CRL_FILE', () => {
     )
     await using caller = await start({ ...options, rpc: { tls: { ...tls, crl } } }, systemRuntime, env)
     expect(await caller.stub<{ get(): string }>('users', CALL).get()).toBe('Ada')
+  })
+
+  it('a node keeps its list if the file gets the list of an unknown CA, or a list that is cut off', async () => {
+    const api = issue('api')
+    const { server, update, poll, faults } = await startServer({ ...issue('server'), crl: root.crl([api]) })
+    for (const crl of [next.crl(), root.crl() + root.crl([api]).slice(0, 100)]) {
+      update({ crl })
+      poll(3)
+      expect(await serves(server, api)).toBe(false)
+    }
+    expect(faults).toEqual([expect.stringContaining('would revoke nothing'), expect.stringContaining('cut off')])
+  })
+
+  it('a node, a client and the CLI refuse to start with only the list of an unknown CA', async () => {
+    const { server } = await startServer(issue('server'))
+    const { cert, key, ca } = issue('api')
+    const { env } = createVolume({ cert, key, ca, crl: next.crl() })
+    const options = { cluster: CLUSTER, name: 'api', seeds: [server.address] }
+    const refusal = 'crl would revoke nothing'
+    await expect(startNode({ ...options, bind: '127.0.0.1:0' }, systemRuntime, env)).rejects.toThrow(refusal)
+    await expect(startClient(options, systemRuntime, env)).rejects.toThrow(refusal)
+    const own = { SHOAL_CERT: cert, SHOAL_CERT_KEY: key, SHOAL_CA: ca, SHOAL_CERT_NAME: 'api' }
+    const cliEnv = { ...env, ...own, SHOAL_CLUSTER: CLUSTER, SHOAL_SEEDS: server.address }
+    await expect(runCli(['call', 'users.get'], cliEnv, recordingScreen())).rejects.toThrow(refusal)
   })
 
   it('an empty variable is an error', async () => {

@@ -57,6 +57,8 @@ it.each([
   ['an intermediate CA alone with its list', { ...below, ca: intermediate.ca, crl: intermediate.crl([other]) }],
   ['a certificate without a key identifier if its CA comes first', { ...withoutKeyId, ca: [successor.ca, root.ca] }],
   ['a certificate for servers and clients', { ...root.issue({ names: ['api-1'], uses: ['server', 'client'] }) }],
+  ['the list of a retired CA beside that of a known CA', { ...own, crl: [successor.crl(), root.crl()] }],
+  ['empty parts and comments in lists', { ...own, ca: ['', `# root\n${root.ca}\x1a`], crl: [root.crl(), '\n'] }],
   ['a wildcard for the domain', { ...root.issue({ names: ['api-1', '*.shop'] }) }],
 ] as const)('accepts %s', (_what, options) => {
   expect(refusal(options)).toBe('accepted')
@@ -131,6 +133,18 @@ const wrong: readonly [string, object, string | RegExp][] = [
     /which of the CAs .*KeyIdentifier/,
   ],
   ['a damaged list', { crl: root.crl().replace(/\n.{20}/, '\n') }, /crl|CRL/],
+  ['only the list of an unknown CA', { crl: intermediate.crl() }, /crl would revoke nothing.*'CN=root'/],
+  ['only the list of an unknown CA with a known name', { crl: successor.crl() }, 'crl would revoke nothing'],
+  ['a list as DER beside one as PEM', { crl: ['', root.crl(), derOf(root.crl())] }, 'crl[2] is DER'],
+  ['a path beside a CA', { ca: [root.ca, '/etc/tls/next.crt'] }, 'ca[1] is not PEM text'],
+  ['a part with only a comment', { ca: [root.ca, '# next\n'] }, 'ca[1] contains no CERTIFICATE'],
+  ['a chain that is cut off', { cert: own.cert + intermediate.ca.slice(0, 200) }, /cert contains a .* cut off/],
+  ['a list without its end', { crl: root.crl().slice(0, 100) + root.crl() }, /crl contains a .* cut off/],
+  ['a list without its start', { crl: root.crl() + root.crl().slice(100) }, /crl contains a .* cut off/],
+  ['a list with another label', { crl: root.crl() + root.crl().replaceAll('X509 ', '') }, 'wrongly labelled'],
+  ['DER appended to PEM', { crl: Buffer.concat([Buffer.from(root.crl()), derOf(root.crl())]) }, 'crl mixes PEM'],
+  ['UTF-16 appended to PEM', { ca: root.ca + Buffer.from(successor.ca, 'utf16le') }, 'ca mixes PEM'],
+  ['base64 appended to PEM', { crl: root.crl() + btoa(root.crl()) }, 'crl mixes PEM'],
 ]
 it.each(wrong)('refuses %s', (_what, change, words) => {
   const message = refusal(change)
@@ -201,4 +215,12 @@ it('treats a certificate whose serial number cannot be read as revoked, unless t
   const peer = new X509Certificate(Buffer.concat([der.subarray(0, 4), signed, der.subarray(end)]))
   expect(new Certificates({ ...own, crl: root.crl() }).isRevoked(peer)).toBe(true)
   expect(new Certificates(own).isRevoked(peer)).toBe(false)
+})
+
+it('keeps the lists in use if new lists are from an unknown CA, but lets their own CA be removed', () => {
+  const crl = root.crl([other])
+  const security = new CertificateSecurity({ ...own, crl })
+  expect(() => security.setOptions({ ...own, crl: successor.crl() })).toThrow('crl would revoke nothing')
+  expect(security.crl).toBe(crl)
+  expect(() => security.setOptions({ ...thirdOfSuccessor, ca: successor.ca, crl })).not.toThrow()
 })
