@@ -237,3 +237,19 @@ it('reports a service as running in the metrics before its first check', async (
   await provide()
   expect(node.metrics()).toMatch(/^shoal_service_running\{.*"stock".*\} 1$/m)
 })
+
+it.each([
+  ['a Response with status 500', 'failed', new Response(null, { status: 500 })],
+  ['a response of node:http or undici with status 503', 'failed', { statusCode: 503, headers: {} }],
+  ['a response of axios with status 502', 'failed', { status: 502, headers: {}, data: '' }],
+  ['a Response with status 200', 'running', new Response(null)],
+  ['a Response with status 404', 'running', new Response(null, { status: 404 })],
+  ['a row with the status 900', 'running', { id: 1, status: 900 }],
+  ['null', 'running', null],
+])('a check that returns %s leaves the instance %s', async (_result, status, result) => {
+  answer = () => result
+  const registration = await provide()
+  await net.advance(1_500)
+  expect(registration.status).toBe(status)
+  if (status === 'failed') expect(registration.reason()).toMatch(/returned a response with the status 50\d/)
+})
