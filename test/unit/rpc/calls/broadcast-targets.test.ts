@@ -32,14 +32,21 @@ async function provide(name: string, version = '1.1.0', options: ProvideOptions 
   return { node, registration }
 }
 
+type Provider = Awaited<ReturnType<typeof provide>>
+
+const drainAsOperator = ({ node }: Provider) => node.call('shoal.node', 'drain', [], { nodes: [node.name] })
+const drainAsProvider = ({ registration }: Provider) => registration.drain()
+
 async function outcomesOf(call: Promise<NodeResult[]>): Promise<Record<string, string>> {
   const results = await net.run(call)
   return Object.fromEntries(results.map((result) => [result.node, result.ok ? 'ok' : result.error.message]))
 }
 
 describe.each(['the same node', 'another node', 'a client', 'a client with via'])('a broadcast from %s', (kind) => {
-  async function evict(...instance: [version?: string, options?: ProvideOptions]) {
-    const { node } = await provide('cache', ...instance)
+  async function evict(version?: string, options?: ProvideOptions, change?: (instance: Provider) => Promise<unknown>) {
+    const instance = await provide('cache', version, options)
+    const { node } = instance
+    if (change !== undefined) await net.run(change(instance))
     const caller = kind.includes('client')
       ? await net.client({ logger, ...(kind.includes('via') && { via: 'cache' }) })
       : kind === 'the same node'
@@ -62,6 +69,15 @@ describe.each(['the same node', 'another node', 'a client', 'a client with via']
   ])('gives %s instance a failed result', async (_kind, version, options, why) => {
     const error = { code: 'NO_INSTANCES', executed: 'no', message: expect.stringContaining(why) }
     expect(await evict(version, options)).toMatchObject([{ node: 'cache', ok: false, error }])
+    expect(called).toEqual([])
+  })
+
+  it.each([
+    ['an operator', drainAsOperator],
+    ['its provider', drainAsProvider],
+  ])('gives an instance that %s has drained a failed result', async (_who, drain) => {
+    const error = { code: 'NO_INSTANCES', executed: 'no', message: expect.stringContaining('is paused or drained') }
+    expect(await evict('1.1.0', {}, drain)).toMatchObject([{ node: 'cache', ok: false, error }])
     expect(called).toEqual([])
   })
 
@@ -109,6 +125,23 @@ it('an instance that is starting or has stopped has no result', async () => {
   await net.advance(2_000)
   expect(await outcomesOf(node.callCbAll(Cache, 'evict', []))).toEqual({ stable: 'ok' })
   await net.run(starting)
+})
+
+it.each([
+  ['was running', async () => {}],
+  ['an operator had drained', drainAsOperator],
+  ['its provider had drained', drainAsProvider],
+])('an instance that %s has no result while its node is leaving', async (_before, change) => {
+  const { node } = await provide('stable')
+  const leaving = await provide('leaving')
+  await leaving.node.provide('slow', { work: () => net.sleep(5_000) })
+  const work = leaving.node.callCb('slow', 'work', [], { timeout: 10_000 })
+  await net.run<unknown>(change(leaving))
+  const left = leaving.node.leave()
+  await net.advance(2_000)
+  expect(leaving.registration.status).toBe('draining')
+  expect(await outcomesOf(node.callCbAll(Cache, 'evict', []))).toEqual({ stable: 'ok' })
+  await net.run(Promise.all([work, left]))
 })
 
 it('the result of the local instance comes first, even with weight 0', async () => {
