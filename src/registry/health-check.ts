@@ -4,7 +4,10 @@
  */
 import { callable, checkValue, fields, integer, or, type Rules, TIMER_MS_MAX } from '../base/options.js'
 
-/** Checks the service. It fails if this returns or resolves to `false`, throws, rejects, or exceeds `timeout`. */
+/**
+ * Checks the service. It fails if this throws, rejects, exceeds `timeout`, or gives `false` or an HTTP response with a
+ * status from 500.
+ */
 export type HealthCheckFunction = (options: { readonly signal: AbortSignal }) => unknown
 
 export interface HealthCheckOptions {
