@@ -1,6 +1,6 @@
 /**
  * The phrases by which shoal recognizes those of its own errors that have no structured field for their cause. Nodes of
- * 1.8 send and search for the same text, so the values cannot change.
+ * 2.0.0 send and search for the same text, so the values cannot change.
  */
 
 /** Follows "limit of <number>" when a node cannot open another connection. */

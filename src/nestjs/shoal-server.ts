@@ -216,7 +216,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
       }
       if (isEvent) continue // an event handler receives `emit` through its subscription
       methods[target.method] = method({ idempotent, timeout, loadShedding })
-      // The second argument is unused. It keeps the pattern in the position in which `emit` of 1.8 sends it.
+      // The second argument is unused. It keeps the pattern in the position in which a client of 2.0.0 sends it.
       handlers[target.method] = async (data, _unused, requestedPattern = route) =>
         (await this.#collectResponses(run, data, String(requestedPattern))).at(-1)
     }

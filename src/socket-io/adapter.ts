@@ -32,7 +32,7 @@ const RESPONSE_TIMEOUT_MS = 5_000
 const nodeRule = mustBe('a node', (node) => typeof (node as ShoalNode)?.provide === 'function', 'await createNode()')
 const nameRule = mustBe('1 to 64 characters', (name) => typeof name === 'string' && /^.{1,64}$/.test(name))
 const NO_NAME =
-  "createAdapter needs the option 'name', because all servers with the same name share their rooms; give each application its own name, such as { name: 'shop' }. In a rolling deploy from shoal 1.x servers without a name, pass { name: 'default' }. The name is part of the service 'shoal.socket.io.<name>', so update authorize and waitForServices if you choose a new name"
+  "createAdapter needs the option 'name', because all servers with the same name share their rooms; give each application its own name, such as { name: 'shop' }. The name is part of the service 'shoal.socket.io.<name>', so use it in authorize and waitForServices too"
 const applications = new WeakMap<ShoalNode, Map<string, Servers>>()
 
 /**

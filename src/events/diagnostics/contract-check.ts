@@ -74,7 +74,7 @@ export class ContractCheck {
     if (stamp === undefined) return
     const [version, ignoredPaths] = stamp
     const own = this.#event.version
-    if (version !== null && own !== undefined && version !== own && !isSameMajor(version, own))
+    if (version !== null && version !== own && !isSameMajor(version, own))
       this.#warn('event-version', sender, `it was published with version ${describe(version)}`)
     else if (ignoredPaths !== null && !this.#warned.has('event-data'))
       this.#sample(this.#received, data, (issues) => {

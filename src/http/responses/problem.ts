@@ -77,7 +77,7 @@ export async function problemOfCall(error: RpcError, route: Route, caller: strin
   return new Problem(status, code, { executed, issues: status < 500 ? error.data?.issues : undefined })
 }
 
-/** Resolves with the listed fields of a typed error's data. A provider may send all fields, as a node of 1.8 can. */
+/** Resolves with the listed fields of a typed error's data. A provider with another contract can send more. */
 async function errorDataOf(error: RpcError, code: string, { contract, listedErrors }: Route): Promise<unknown> {
   const declared = Object.hasOwn(contract.errors, code) ? contract.errors[code] : undefined
   const data = declared !== undefined && isRpcError(error, declared) ? error.remote.data : undefined

@@ -46,7 +46,7 @@ function withoutZeros<State extends object>(result: State, before: unknown, cloc
   for (const name of Object.keys(times)) {
     if (times[name] !== 0) continue
     const previous = alarmsOf(before)[name] ?? Number.POSITIVE_INFINITY
-    // A row of 1.8 can have the time 0, which the change may only have copied with the rest of the state.
+    // A stored row can have the time 0, which the change may only have copied with the rest of the state.
     if (previous === 0) continue
     const now = Math.floor(clock.wallTime())
     state = withTime(state, name, previous <= now ? previous - STEP_MS : now)

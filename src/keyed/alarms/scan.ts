@@ -41,7 +41,7 @@ export class Scan {
   /** The polls that have ended at a row which was due when the scan began, less the polls that have ended at a newer row. */
   #sparePolls = 0
   readonly #unhandled: Backlog = { count: 0, since: Number.POSITIVE_INFINITY }
-  /** When a poll first listed each alarm. An alarm that 1.8 has saved with the time 0 has no other age. */
+  /** When a poll first listed each alarm. A stored row can have an alarm with the time 0, which has no other age. */
   readonly #firstSeen = new Map<string, Sighting>()
   readonly #seenBefore: ReadonlyMap<string, Sighting> | undefined
 

@@ -1,7 +1,7 @@
 /**
  * Validates, encodes and parses the weight of an instance for load balancing. On the wire, the weight is a reserved key
- * of the record's `meta` field. Nodes of 1.8 read it there, and pass records on without the fields that they do not know,
- * so it cannot move to a field of its own.
+ * of the record's `meta` field. Nodes of 2.0.0 read it there, and pass records on without the fields that they do not
+ * know, so it cannot move to a field of its own.
  */
 import { recordFor } from '../../base/index-keys.js'
 import { mustBe, type Rule } from '../../base/options.js'

@@ -109,7 +109,7 @@ export class RequestWriter {
         stream,
         inputAt: request.input?.at,
         mayWait: request.mayWait,
-        isInner: request.parent?.ticket?.shedsNewCalls,
+        isInner: request.parent?.ticket.shedsNewCalls,
         needsIdempotent: reliesOnContractOf(attempt.target, request),
         isLowPriority: request.isLowPriority,
         compatibleWith: request.compatibleWith,
