@@ -1,7 +1,8 @@
-/** Lists the releases, and bundles a release, a commit or the working tree with today's dependencies. */
+/** Lists the releases, and bundles a release, a commit or the working tree. */
 import { execFile, spawnSync } from 'node:child_process'
-import { cp, symlink, writeFile } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
+import { existsSync } from 'node:fs'
+import { cp, mkdir, symlink, writeFile } from 'node:fs/promises'
+import { basename, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'tsup'
 
@@ -41,7 +42,7 @@ export function releasesSince(first: string): string[] {
 }
 
 /** The releases that can share a cluster with this version. Stored data must open from all of `RELEASES`. */
-export const WIRE_RELEASES: readonly string[] = releasesSince('1.8.0')
+export const WIRE_RELEASES: readonly string[] = releasesSince('2.0.0')
 
 const ROOT = resolve(import.meta.dirname, '..')
 const run = promisify(execFile)
@@ -62,29 +63,57 @@ export function isInHistory(revision: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commitOf(revision)}:src/index.ts`], { cwd: ROOT }).status === 0
 }
 
+/** Returns the dependencies in the `package.json` of a version or commit, each with its version or range. */
+export async function dependenciesOf(revision: string): Promise<Record<string, string>> {
+  const { stdout } = await run('git', ['show', `${commitOf(revision)}:package.json`], { cwd: ROOT })
+  return JSON.parse(stdout).dependencies
+}
+
 /**
- * Bundles entry points of a version or commit, such as `src/http`, in an empty folder, and returns the path of the bundle.
- * `editSource` can change the extracted files before they are bundled.
+ * Gives the extracted source of a version or commit the exact versions of the packages that it pins, and returns their
+ * names. Such a version is installed under an alias such as `msgpack-3.1.3`. All other packages are those of today.
  */
+export async function linkPinnedPackages(revision: string, sourceFolder: string): Promise<string[]> {
+  const linked: string[] = []
+  for (const [name, version] of Object.entries(await dependenciesOf(revision))) {
+    const alias = join(ROOT, 'node_modules', `${basename(name)}-${version}`)
+    if (!existsSync(alias)) continue
+    const link = join(sourceFolder, 'node_modules', name)
+    await mkdir(dirname(link), { recursive: true })
+    await symlink(alias, link, 'junction')
+    linked.push(name)
+  }
+  return linked
+}
+
+/** Changes the files in a copy of `src` before they are bundled. */
+export type EditSource = (sourceFolder: string) => Promise<void>
+
+/** Bundles entry points of a version or commit, such as `src/http`, in an empty folder, and returns the path of the bundle. */
 export async function bundleRelease(
   revision: string,
   entryPoints: readonly string[],
   folder: string,
-  editSource?: (sourceFolder: string) => Promise<void>,
+  editSource?: EditSource,
 ): Promise<string> {
   await run('git', ['archive', '--output', join(folder, 'src.tar'), commitOf(revision), 'src'], { cwd: ROOT })
   await run('tar', ['-xf', 'src.tar'], { cwd: folder })
   await editSource?.(join(folder, 'src'))
-  return bundleSource(entryPoints, folder)
+  return bundleSource(entryPoints, folder, await linkPinnedPackages(revision, join(folder, 'src')))
 }
 
 /** Like `bundleRelease`, for the source in the working tree, including changes that are not committed. */
-export async function bundleWorkingTree(entryPoints: readonly string[], folder: string): Promise<string> {
+export async function bundleWorkingTree(
+  entryPoints: readonly string[],
+  folder: string,
+  editSource?: EditSource,
+): Promise<string> {
   await cp(join(ROOT, 'src'), join(folder, 'src'), { recursive: true })
-  return bundleSource(entryPoints, folder)
+  await editSource?.(join(folder, 'src'))
+  return bundleSource(entryPoints, folder, [])
 }
 
-async function bundleSource(entryPoints: readonly string[], folder: string): Promise<string> {
+async function bundleSource(entryPoints: readonly string[], folder: string, pinned: string[]): Promise<string> {
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
   const files = entryPoints.map((path) => (path.endsWith('.js') ? path : `${path}/index.js`))
   await writeFile(join(folder, 'all.ts'), files.map((file) => `export * from './${file}'\n`).join(''))
@@ -95,6 +124,8 @@ async function bundleSource(entryPoints: readonly string[], folder: string): Pro
     format: ['esm'],
     outExtension: () => ({ js: '.mjs' }),
     target: 'node26',
+    // An import that stayed in the bundle would load today's version of the package.
+    noExternal: pinned,
     splitting: false,
     silent: true,
   })

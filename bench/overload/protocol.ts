@@ -1,5 +1,4 @@
 /** The messages between the suite `overload` and its worker processes. Instants are on the machine's monotonic clock. */
-import type { BuildOptions } from '../../harness/release-options.js'
 import type { Profile } from '../lib/options.js'
 import type { HandlerName, System } from './grid.js'
 import type { CallRecord } from './score.js'
@@ -8,7 +7,6 @@ export interface Setup {
   readonly system: System
   /** The entry file of the build of shoal that this process uses. */
   readonly library: string
-  readonly options: BuildOptions
   readonly cluster: string
   readonly profile: Profile
   readonly seeds: readonly string[]

@@ -30,9 +30,9 @@ interface Implementation {
 
 const CONNECT_TIMEOUT_MS = 30_000
 
-async function startNode({ library, options, cluster, profile, seeds, name }: Setup): Promise<ShoalNode> {
+async function startNode({ library, cluster, profile, seeds, name }: Setup): Promise<ShoalNode> {
   const { createNode } = (await import(pathToFileURL(library).href)) as typeof import('../../src/index.js')
-  return createNode({ ...options, cluster, profile, seeds, name, bind: '127.0.0.1:0' })
+  return createNode({ cluster, profile, seeds, name, bind: '127.0.0.1:0' })
 }
 
 /** Connections are opened through a second service, so that the measured service starts without any latency samples. */

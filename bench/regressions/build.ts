@@ -1,8 +1,9 @@
-/** Builds `dist` with the build configuration of a commit or the working tree, and today's dependencies. */
+/** Builds `dist` with the build configuration of a commit or the working tree. */
 import { execFile } from 'node:child_process'
 import { cp, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
+import { linkPinnedPackages } from '../../harness/releases.js'
 
 /** The path of the main entry point, for each way to load it. */
 export type Build = Readonly<Record<'import' | 'require', string>>
@@ -21,6 +22,7 @@ const run = promisify(execFile)
 export async function buildCommit(commit: string, folder: string): Promise<Build> {
   await run('git', ['archive', '--output', join(folder, 'inputs.tar'), commit, ...INPUTS], { cwd: ROOT })
   await run('tar', ['-xf', 'inputs.tar'], { cwd: folder })
+  await linkPinnedPackages(commit, join(folder, 'src'))
   return build(folder)
 }
 

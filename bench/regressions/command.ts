@@ -5,7 +5,6 @@
 import { randomBytes } from 'node:crypto'
 import { pathToFileURL } from 'node:url'
 import type { ProcessOwner } from '../../harness/process.js'
-import { optionsFor } from '../../harness/release-options.js'
 import { commitOf, isInHistory } from '../../harness/releases.js'
 import { nodeProgram } from '../lib/call-peers.js'
 import { PeerProcesses } from '../lib/line-process.js'
@@ -77,10 +76,9 @@ async function buildSides(
 ): Promise<Record<keyof Build, Sides>> {
   const core = isPinned ? pinnableCore() : undefined
   const production = { BENCH_CERTIFICATES: writeCertificates(owner.createFolder()) }
-  const sideOf = (entry: string, options: object): Side => {
+  const sideOf = (entry: string): Side => {
     const env = {
       BENCH_SHOAL_ENTRY: pathToFileURL(entry).href,
-      BENCH_SHOAL_OPTIONS: JSON.stringify(options),
       BENCH_SHOAL_CLUSTER: randomBytes(6).toString('hex'),
     }
     return {
@@ -93,11 +91,10 @@ async function buildSides(
   }
   const tree = await buildWorkingTree(owner.createFolder())
   const release = await buildCommit(commitOf(against), owner.createFolder())
-  const releaseOptions = optionsFor(against)
   const sidesOf = (loader: keyof Build): Sides => ({
-    tree: sideOf(tree[loader], {}),
-    release: sideOf(release[loader], releaseOptions),
-    control: sideOf(release[loader], releaseOptions),
+    tree: sideOf(tree[loader]),
+    release: sideOf(release[loader]),
+    control: sideOf(release[loader]),
   })
   return { import: sidesOf('import'), require: sidesOf('require') }
 }

@@ -3,9 +3,7 @@
  * instance processes and a new service name, so that it inherits neither a backlog nor anything that was learned.
  */
 
-import { resolve } from 'node:path'
 import type { ProcessOwner } from '../../harness/process.js'
-import { optionsForCheckout } from '../../harness/release-options.js'
 import { machineMs } from '../lib/clock.js'
 import type { Profile } from '../lib/options.js'
 import { Worker } from '../lib/worker-process.js'
@@ -143,8 +141,7 @@ export class OverloadCluster {
 
   #setupOf({ name }: OverloadWorker, library: string): Setup {
     const { profile } = this.#parts
-    const options = optionsForCheckout(resolve(library, '../..'))
-    return { system: this.#system, library, options, cluster: this.#name, profile, seeds: this.#seeds, name }
+    return { system: this.#system, library, cluster: this.#name, profile, seeds: this.#seeds, name }
   }
 }
 

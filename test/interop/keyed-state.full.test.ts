@@ -1,4 +1,4 @@
-/** `shoal/keyed` with the SQL of its guide on PostgreSQL, with the tables that every release wrote, and with a caller that runs 1.8.0. */
+/** `shoal/keyed` with the SQL of its guide on PostgreSQL, with the tables that every release wrote, and with a released caller. */
 import type { Pool } from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import { createNode, type ShoalNode } from '../../src/index.js'
@@ -12,6 +12,7 @@ import {
   importRelease,
   importReleaseWithKeyed,
   isInHistory,
+  LATEST_RELEASE,
   releasesSince,
   type Shoal,
 } from '../support/package/released-versions.js'
@@ -145,25 +146,60 @@ for (const release of releasesSince('1.7.0'))
     },
   )
 
-it.skipIf(!isInHistory('1.8.0'))('a caller of 1.8.0 updates and watches a key, and learns of a doubt', async () => {
-  const released = await importRelease('1.8.0')
-  const server = await startNode()
-  const lists = keyedState<List>(server, Lists, {
-    maxAge: Number.POSITIVE_INFINITY,
-    load: () => ({ state: [], version: 1 }),
-    save: (key) => key !== 'broken' || Promise.reject(new Error('down')),
-  })
-  const add = (id: string, item: unknown): Promise<List> => lists.update(id, append(item))
-  const registration = await server.provide(Lists, { add, put: add, watch: (id) => lists.watch(id) })
-  const web = await startNode(released.createNode, [server.address])
-  await web.waitForServices(['lists'])
-  const feed = web.streamCb('lists', 'watch', ['k'], { key: 'k' })[Symbol.asyncIterator]()
-  expect((await feed.next()).value).toEqual([])
-  expect(await web.callCb('lists', 'add', ['k', 'a'], { key: 'k' })).toEqual(['a'])
-  expect((await feed.next()).value).toEqual(['a'])
-  await expect(web.callCb('lists', 'add', ['broken', 'a'], { key: 'broken' })).rejects.toMatchObject({
-    remote: { code: 'CONNECTION_LOST', executed: 'maybe' },
-  })
-  await registration.stop()
-  await expect(feed.next()).rejects.toMatchObject({ remote: { code: 'UNAVAILABLE' } })
-})
+it.skipIf(POSTGRES_MISSING || !isInHistory('1.8.1'))(
+  'postgresStore runs a late alarm in a table of 1.8.1, which has no table of attempts, and gives the remedy',
+  async () => {
+    const released = (await importReleaseWithKeyed('1.8.1')) as Shoal & typeof keyed
+    const pool = openPool(await freshDatabase())
+    const oldStore = released.postgresStore(pool, 'lots')
+    await pool.query(oldStore.schema)
+    const oldNode = await startNode(released.createNode)
+    const oldLots = released.keyedState<Lot>(oldNode, Lists, {
+      store: oldStore,
+      timeout: 60_000,
+      alarms: { close() {} },
+    })
+    await oldLots.update('lamp', (lot) => released.withAlarms(bid('first')(lot), { close: 0 }))
+    await oldNode.close()
+
+    const node = await startNode()
+    const causes: string[] = []
+    node.on('fault', (fault) => {
+      if ('reason' in fault && fault.reason === 'store-failed') causes.push(String(fault.cause))
+    })
+    const lots = keyedState<Lot>(node, Lists, {
+      store: postgresStore(pool, 'lots'),
+      timeout: 60_000,
+      alarms: { close: (_id, _lot, { update }) => update((lot) => withAlarms(bid('last')(lot), { close: undefined })) },
+    })
+    await node.provide(Lists, { add: () => [], put: () => [], async *watch() {} })
+    await expect.poll(() => lots.get('lamp'), { timeout: 60_000 }).toMatchObject({ bids: ['first', 'last'] })
+    expect(causes).toEqual([expect.stringMatching(/"lots_shoal_tries" is not set up.*alarms still run.*'schema'/)])
+  },
+)
+
+it.skipIf(!isInHistory(LATEST_RELEASE))(
+  'a released caller updates and watches a key, and learns of a doubt',
+  async () => {
+    const released = await importRelease(LATEST_RELEASE)
+    const server = await startNode()
+    const lists = keyedState<List>(server, Lists, {
+      maxAge: Number.POSITIVE_INFINITY,
+      load: () => ({ state: [], version: 1 }),
+      save: (key) => key !== 'broken' || Promise.reject(new Error('down')),
+    })
+    const add = (id: string, item: unknown): Promise<List> => lists.update(id, append(item))
+    const registration = await server.provide(Lists, { add, put: add, watch: (id) => lists.watch(id) })
+    const web = await startNode(released.createNode, [server.address])
+    await web.waitForServices(['lists'])
+    const feed = web.streamCb('lists', 'watch', ['k'], { key: 'k' })[Symbol.asyncIterator]()
+    expect((await feed.next()).value).toEqual([])
+    expect(await web.callCb('lists', 'add', ['k', 'a'], { key: 'k' })).toEqual(['a'])
+    expect((await feed.next()).value).toEqual(['a'])
+    await expect(web.callCb('lists', 'add', ['broken', 'a'], { key: 'broken' })).rejects.toMatchObject({
+      remote: { code: 'CONNECTION_LOST', executed: 'maybe' },
+    })
+    await registration.stop()
+    await expect(feed.next()).rejects.toMatchObject({ remote: { code: 'UNAVAILABLE' } })
+  },
+)

@@ -1,4 +1,4 @@
-/** Jobs, events with retries and Socket.IO in a cluster that mixes release 1.8.1 with this version, on loopback. */
+/** Jobs, events with retries and Socket.IO in a cluster that mixes the latest release with this version, on loopback. */
 import { Server } from 'socket.io'
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { ShoalNode } from '../../src/index.js'
@@ -8,10 +8,14 @@ import * as socketIo from '../../src/socket-io/index.js'
 import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
 import { recordingScreen } from '../support/cli/recording-screen.js'
 import { runCli } from '../support/cli/run-cli.js'
-import { importReleaseWithAddOns, isInHistory, type ShoalWithAddOns } from '../support/package/released-versions.js'
+import {
+  importReleaseWithAddOns,
+  isInHistory,
+  LATEST_RELEASE,
+  type ShoalWithAddOns,
+} from '../support/package/released-versions.js'
 import { gate, until } from '../support/until.js'
 
-const RELEASE = '1.8.1'
 const CLUSTER = 'mixed'
 const PATIENT = { timeout: 60_000 }
 const current: ShoalWithAddOns = { ...main, ...once, ...socketIo }
@@ -21,13 +25,13 @@ interface Replica {
   readonly node: ShoalNode
 }
 
-describe.skipIf(!isInHistory(RELEASE))(`a cluster of release ${RELEASE} and this version`, () => {
+describe.skipIf(!isInHistory(LATEST_RELEASE))(`a cluster of release ${LATEST_RELEASE} and this version`, () => {
   let released: ShoalWithAddOns
   let replicas: Replica[] = []
   let started = 0
 
   beforeAll(async () => {
-    released = await importReleaseWithAddOns(RELEASE)
+    released = await importReleaseWithAddOns(LATEST_RELEASE)
   })
   afterEach(async () => {
     await Promise.all(replicas.map(({ node }) => node.close()))

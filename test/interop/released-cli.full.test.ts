@@ -1,4 +1,4 @@
-/** `doctor` and `top` of 1.8.1 with today's nodes, and today's commands with nodes of 1.8.1, during an incident of keyed state. */
+/** `doctor` and `top` of one version with nodes of the other version, during an incident of keyed state. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { runCommand } from '../../src/cli/command-line.js'
 import type { Finding } from '../../src/cli/doctor/finding.js'
@@ -8,9 +8,13 @@ import type { NodeReport } from '../../src/node/diagnostics/report.js'
 import { NODE_MODULE } from '../../src/node/diagnostics/stats-service.js'
 import { Lists } from '../support/add-ons/keyed-scene.js'
 import { recordingScreen } from '../support/cli/recording-screen.js'
-import { importReleasedCli, importReleaseWithKeyed, isInHistory } from '../support/package/released-versions.js'
+import {
+  importReleasedCli,
+  importReleaseWithKeyed,
+  isInHistory,
+  LATEST_RELEASE,
+} from '../support/package/released-versions.js'
 
-const RELEASE = '1.8.1'
 const CURRENT = { createNode, keyedState }
 const WAIT = { timeout: 60_000, interval: 250 }
 const KEYS = 20
@@ -113,11 +117,11 @@ async function expectTopToWork(cli: Cli, seed: ShoalNode): Promise<void> {
   })
 }
 
-describe.skipIf(!isInHistory(RELEASE))('doctor and top', { timeout: 180_000 }, () => {
+describe.skipIf(!isInHistory(LATEST_RELEASE))('doctor and top', { timeout: 180_000 }, () => {
   const KEYED_FAULTS = [/cannot be read|invalid|row/, /alarm/].map((text) => expect.stringMatching(text))
 
-  it(`of ${RELEASE} show the faults and the failing service of nodes of this version`, async () => {
-    const released = await importReleasedCli(RELEASE)
+  it(`of ${LATEST_RELEASE} show the faults and the failing service of nodes of this version`, async () => {
+    const released = await importReleasedCli(LATEST_RELEASE)
     const orders = await startIncident(CURRENT)
     await expect
       .poll(() => reportOf(orders), WAIT)
@@ -131,13 +135,11 @@ describe.skipIf(!isInHistory(RELEASE))('doctor and top', { timeout: 180_000 }, (
       })
     const findings = await diagnose(released.runCommand, orders)
     expect(serviceFaults(findings)).toEqual(expect.arrayContaining(KEYED_FAULTS))
-    // That version advises setting the option on every node whose report lacks it.
-    expect(findings.map(({ check }) => check)).not.toContain('defaults')
     await expectTopToWork(released.runCommand, orders)
   })
 
-  it(`show the faults and the failing service of nodes that run ${RELEASE}`, async () => {
-    const orders = await startIncident(await importReleaseWithKeyed(RELEASE))
+  it(`show the faults and the failing service of nodes that run ${LATEST_RELEASE}`, async () => {
+    const orders = await startIncident(await importReleaseWithKeyed(LATEST_RELEASE))
     // The node samples the age of its due alarms at intervals.
     const isOverdue = ({ metric = '', value = 0 }): boolean => metric === 'shoal.keyed.due.age' && value >= 600
     await expect.poll(async () => (await reportOf(orders)).alarms.some(isOverdue), WAIT).toBe(true)

@@ -1,12 +1,12 @@
 /**
- * Takes the shop, the auction and the Nest example of 1.8.1, applies only the upgrade steps of the changelog, and deploys
- * them to the built package and back, one process at a time and under load. No request may fail.
+ * Takes the shop, the auction and the Nest example of the latest release, applies only the upgrade steps of the changelog,
+ * and deploys them to the built package and back, one process at a time and under load. No request may fail.
  */
 import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Bid, LOTS } from '../../examples/auction/contract.js'
 import { isInHistory } from '../../harness/releases.js'
@@ -60,10 +60,10 @@ describe.skipIf(!isInHistory(RELEASE) || shopMissing)(`a rolling upgrade from ${
     await applyUpgradeSteps(built.folder)
     await Promise.all(projects.map(stopAuctionGracefully))
     await Promise.all(projects.map(compileExamples))
-    // Only 1.8.1 has this export, which shows the version that the examples of each project load.
-    const source = "console.log('createEdge' in (await import('shoal/http')))"
-    for (const example of ['examples/shop/src', 'examples/auction', 'examples/nestjs'])
-      expect(projects.map((project) => evaluate(join(project, example), source))).toEqual(['true', 'false'])
+    const source = "console.log(import.meta.resolve('shoal'))"
+    for (const project of projects)
+      for (const example of ['examples/shop/src', 'examples/auction', 'examples/nestjs'])
+        expect(evaluate(join(project, example), source)).toContain(`${basename(project)}/node_modules/shoal/dist/`)
   })
   afterAll(() => Promise.all([built.remove(), rm(oldProject, { recursive: true, force: true })]))
 

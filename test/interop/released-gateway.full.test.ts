@@ -1,19 +1,18 @@
-/** A handler's status and headers on real sockets, in a cluster that mixes release 1.8.1 with this version. */
+/** A handler's status and headers on real sockets, in a cluster that mixes the latest release with this version. */
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { createGateway, setResponse } from '../../src/http/index.js'
 import { defineService, method } from '../../src/index.js'
 import { WebServers } from '../support/http/http-shop.js'
 import { TestNodes } from '../support/nodes/test-nodes.js'
-import { importReleaseWithGateway, isInHistory } from '../support/package/released-versions.js'
+import { importReleaseWithGateway, isInHistory, LATEST_RELEASE } from '../support/package/released-versions.js'
 
-const RELEASE = '1.8.1'
 const VERSION = { version: '1.0.0' }
 
-it.skipIf(!isInHistory(RELEASE))(
-  `a gateway of ${RELEASE} applies setResponse, and a handler of ${RELEASE} that relays the result does not`,
+it.skipIf(!isInHistory(LATEST_RELEASE))(
+  `a gateway of ${LATEST_RELEASE} applies setResponse, and a handler of ${LATEST_RELEASE} that relays the result does not`,
   async () => {
-    const released = await importReleaseWithGateway(RELEASE)
+    const released = await importReleaseWithGateway(LATEST_RELEASE)
     const [nodes, servers] = [new TestNodes(), new WebServers()]
     onTestFinished(() => servers.close().then(() => nodes.close()))
     const [provider, gateway] = await nodes.startAll('provider', 'gateway')

@@ -1,17 +1,20 @@
-/** 1.8.1 and this version share one PostgreSQL table in one cluster, with and without the table of attempts. */
+/** The latest release and this version share one PostgreSQL table in one cluster. */
 import type { Pool } from 'pg'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import * as core from '../../src/index.js'
 import * as keyed from '../../src/keyed/index.js'
 import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
 import { openPool } from '../support/docs/postgres-pool.js'
-import { importReleaseWithKeyed, isInHistory, type Shoal } from '../support/package/released-versions.js'
+import {
+  importReleaseWithKeyed,
+  isInHistory,
+  LATEST_RELEASE,
+  type Shoal,
+} from '../support/package/released-versions.js'
 import { until } from '../support/until.js'
 
-type Version = '1.8.1' | 'current'
+type Version = 'released' | 'current'
 type Build = Shoal & typeof keyed
-/** The version whose schema creates the table of attempts. */
-type AttemptsCreator = Version | 'no version'
 
 interface Order {
   readonly items: readonly string[]
@@ -27,8 +30,8 @@ interface Server {
 
 const TIMEOUT_MS = 60_000
 const KEYS = Array.from({ length: 24 }, (_, index) => `order-${index}`)
-/** The alarms of 1.8.1 need `versions: 'major'`. The upgrade removes that option, and raises the minor version. */
-const CONTRACTS = { '1.8.1': { version: '1.0.0', versions: 'major' }, current: { version: '1.1.0' } } as const
+/** The upgrade also raises the minor version of the contract. */
+const CONTRACTS = { released: { version: '1.0.0' }, current: { version: '1.1.0' } } as const
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
 
 function defineOrders({ defineService, method }: Shoal, info: core.ContractInfo) {
@@ -40,26 +43,23 @@ function defineOrders({ defineService, method }: Shoal, info: core.ContractInfo)
 }
 
 /** A database, a caller, and the servers of both versions. */
-async function createShop(attemptsCreator: AttemptsCreator) {
+async function createShop() {
   const pool = openPool(await freshDatabase())
-  const released = (await importReleaseWithKeyed('1.8.1')) as Build
-  const builds: Record<Version, Build> = { '1.8.1': released, current: { ...core, ...keyed } }
-  const options = { defaults: '1.5', cluster: 'shop', bind: '127.0.0.1:0', logger: SILENT } as const
+  const released = (await importReleaseWithKeyed(LATEST_RELEASE)) as Build
+  const builds: Record<Version, Build> = { released, current: { ...core, ...keyed } }
+  const options = { cluster: 'shop', bind: '127.0.0.1:0', logger: SILENT } as const
   const web = await core.createNode(options)
   onTestFinished(() => web.close())
   const Orders = defineOrders(core, { version: '1.0.0' })
-  /** What each version has done, such as `1.8.1 ship`. */
+  /** What each version has done, such as `released ship`. */
   const actions = new Set<string>()
   const storeFaults: string[] = []
 
-  /** Each server runs the schema of its version, as the guide's program does, unless the table of attempts must be missing. */
-  async function start(version: Version, onShip?: (node: core.ShoalNode) => unknown): Promise<Server> {
+  /** Each server runs the schema of its version, as the guide's program does. */
+  async function start(version: Version): Promise<Server> {
     const build = builds[version]
-    const store =
-      version === 'current'
-        ? build.postgresStore(pool, 'orders', { batchLoads: true })
-        : build.postgresStore(pool, 'orders', { trackAttempts: attemptsCreator === '1.8.1' })
-    if (version === '1.8.1' || attemptsCreator !== 'no version') await pool.query(store.schema)
+    const store = build.postgresStore(pool, 'orders', { batchLoads: true })
+    await pool.query(store.schema)
     const node = await build.createNode({ ...options, seeds: [web.address] })
     onTestFinished(() => node.close())
     node.on('fault', (fault) => {
@@ -71,7 +71,6 @@ async function createShop(attemptsCreator: AttemptsCreator) {
       timeout: TIMEOUT_MS,
       alarms: {
         async ship(_id, _order, { update }) {
-          await onShip?.(node)
           await update((order) => build.withAlarms({ ...order, shipped: order.items.length }, { ship: undefined }))
           actions.add(`${version} ship`)
         },
@@ -107,123 +106,67 @@ async function attemptRecords(pool: Pool): Promise<unknown[]> {
   return (await pool.query('SELECT id, alarm, count FROM orders_shoal_tries')).rows
 }
 
-describe.skipIf(POSTGRES_MISSING || !isInHistory('1.8.1'))('a table that 1.8.1 and this version share', () => {
-  const fail = (): Promise<never> => Promise.reject(new Error('the carrier is down'))
-  const MISSING_TABLE = /^current: .*"orders_shoal_tries" is not set up.*alarms still run.*'schema'/
+it.skipIf(POSTGRES_MISSING || !isInHistory(LATEST_RELEASE))(
+  `a table loses no update, deletion or alarm through an upgrade from ${LATEST_RELEASE} and a rollback`,
+  async () => {
+    const { pool, stub, start, actions, storeFaults } = await createShop()
+    const items: string[] = []
+    const sharedItems: string[] = []
 
-  it.each<AttemptsCreator>(['1.8.1', 'current', 'no version'])(
-    'loses no update, deletion or alarm through an upgrade and a rollback, if %s creates the table of attempts',
-    async (creator) => {
-      const { pool, stub, start, actions, storeFaults } = await createShop(creator)
-      const items: string[] = []
-      const sharedItems: string[] = []
+    /** Adds an item to each key. Also creates and deletes a draft, whose previous deletion either version has saved. */
+    async function sendCalls(): Promise<void> {
+      const item = `é😀 ${items.length}`
+      items.push(item)
+      const calls = KEYS.map(async (id) => {
+        await stub.add(id, item)
+        await stub.add(`draft-of-${id}`, item)
+        expect(await stub.remove(`draft-of-${id}`)).toBe(true)
+      })
+      await Promise.all(calls)
+    }
 
-      /** Adds an item to each key. Also creates and deletes a draft, whose previous deletion either version has saved. */
-      async function sendCalls(): Promise<void> {
-        const item = `é😀 ${items.length}`
-        items.push(item)
-        const calls = KEYS.map(async (id) => {
-          await stub.add(id, item)
-          await stub.add(`draft-of-${id}`, item)
-          expect(await stub.remove(`draft-of-${id}`)).toBe(true)
-        })
-        await Promise.all(calls)
+    async function sendCallsDuring<Result>(step: Promise<Result>): Promise<Result> {
+      let isDone = false
+      const traffic = async (): Promise<void> => {
+        while (!isDone) await sendCalls()
       }
+      const finishing = step.finally(() => {
+        isDone = true
+      })
+      return (await Promise.all([finishing, traffic()]))[0]
+    }
 
-      async function sendCallsDuring<Result>(step: Promise<Result>): Promise<Result> {
-        let isDone = false
-        const traffic = async (): Promise<void> => {
-          while (!isDone) await sendCalls()
-        }
-        const finishing = step.finally(() => {
-          isDone = true
-        })
-        return (await Promise.all([finishing, traffic()]))[0]
-      }
-
-      async function replace(old: Server, version: Version): Promise<Server> {
-        const next = await sendCallsDuring(start(version))
-        await untilShipped(pool)
-        actions.clear()
-        await sendCalls()
-        // Both servers write one row directly, so their saves conflict.
-        const writers = [old, next].map(async ({ node, add }) => {
-          for (let count = 0; count < 10; count++) {
-            sharedItems.push(`${version} ${node.name} ${count}`)
-            await add('shared', `${version} ${node.name} ${count}`)
-          }
-        })
-        await Promise.all(writers)
-        await untilShipped(pool)
-        const expected = ['1.8.1', 'current'].flatMap((name) => [`${name} add`, `${name} remove`, `${name} ship`])
-        await expect.poll(() => [...actions].sort(), { timeout: TIMEOUT_MS }).toEqual(expected)
-        await sendCallsDuring(old.node.shutdown())
-        await sendCalls()
-        return next
-      }
-
-      const first = await start('1.8.1')
-      await sendCalls()
-      await replace(await replace(first, 'current'), '1.8.1')
+    async function replace(old: Server, version: Version): Promise<Server> {
+      const next = await sendCallsDuring(start(version))
       await untilShipped(pool)
+      actions.clear()
+      await sendCalls()
+      // Both servers write one row directly, so their saves conflict.
+      const writers = [old, next].map(async ({ node, add }) => {
+        for (let count = 0; count < 10; count++) {
+          sharedItems.push(`${version} ${node.name} ${count}`)
+          await add('shared', `${version} ${node.name} ${count}`)
+        }
+      })
+      await Promise.all(writers)
+      await untilShipped(pool)
+      const expected = ['released', 'current'].flatMap((name) => [`${name} add`, `${name} remove`, `${name} ship`])
+      await expect.poll(() => [...actions].sort(), { timeout: TIMEOUT_MS }).toEqual(expected)
+      await sendCallsDuring(old.node.shutdown())
+      await sendCalls()
+      return next
+    }
 
-      const { shared, ...orders } = await storedOrders(pool)
-      expect(Object.keys(orders).sort()).toEqual(KEYS.toSorted())
-      for (const order of Object.values(orders)) expect(order).toMatchObject({ items, shipped: items.length })
-      expect([shared?.items.toSorted(), shared?.shipped]).toEqual([sharedItems.sort(), 40])
-      if (creator === 'no version') expect(storeFaults.filter((fault) => !MISSING_TABLE.test(fault))).toEqual([])
-      else {
-        await expect.poll(() => attemptRecords(pool), { timeout: TIMEOUT_MS }).toEqual([])
-        expect(storeFaults).toEqual([])
-      }
-    },
-  )
-
-  it('runs a late alarm of 1.8.1 without the table of attempts, and gives the remedy', async () => {
-    const { pool, stub, start, storeFaults } = await createShop('no version')
-    const failing = await start('1.8.1', fail)
-    await stub.add('lamp', 'first')
-    await failing.node.shutdown()
-    await start('current')
+    const first = await start('released')
+    await sendCalls()
+    await replace(await replace(first, 'current'), 'released')
     await untilShipped(pool)
-    expect(await storedOrders(pool)).toMatchObject({ lamp: { items: ['first'], shipped: 1 } })
-    expect(storeFaults).toEqual([expect.stringMatching(MISSING_TABLE)])
-  })
 
-  it('keeps running an alarm whose record of an attempt is left behind by a rollback', async () => {
-    const { pool, stub, start, storeFaults } = await createShop('current')
-    const record = { id: 'lamp', alarm: 'ship', count: 1 }
-
-    // The alarm is still due when the upgrade begins, so this version records its attempt. The node then dies.
-    const failing = await start('1.8.1', fail)
-    await stub.add('lamp', 'first')
-    await failing.node.shutdown()
-    let hasDied = false
-    await start('current', async (node) => {
-      await node.close()
-      hasDied = true
-    })
-    await until('the node has died in the handler', () => hasDied)
-    expect(await attemptRecords(pool)).toEqual([record])
-
-    let isCarrierDown = false
-    const rolledBack = await start('1.8.1', () => isCarrierDown && fail())
-    await untilShipped(pool)
-    expect(await storedOrders(pool)).toMatchObject({ lamp: { items: ['first'], shipped: 1 } })
-    expect(await attemptRecords(pool)).toEqual([record])
-
-    // After the second upgrade, the key's next late alarm finds the old record.
-    isCarrierDown = true
-    await stub.add('lamp', 'second')
-    await rolledBack.node.shutdown()
-    let recordsInHandler: unknown[] = []
-    await start('current', async () => {
-      recordsInHandler = await attemptRecords(pool)
-    })
-    await untilShipped(pool)
-    expect(recordsInHandler).toEqual([{ ...record, count: 2 }])
-    expect(await storedOrders(pool)).toMatchObject({ lamp: { items: ['first', 'second'], shipped: 2 } })
+    const { shared, ...orders } = await storedOrders(pool)
+    expect(Object.keys(orders).sort()).toEqual(KEYS.toSorted())
+    for (const order of Object.values(orders)) expect(order).toMatchObject({ items, shipped: items.length })
+    expect([shared?.items.toSorted(), shared?.shipped]).toEqual([sharedItems.sort(), 40])
     await expect.poll(() => attemptRecords(pool), { timeout: TIMEOUT_MS }).toEqual([])
     expect(storeFaults).toEqual([])
-  })
-})
+  },
+)

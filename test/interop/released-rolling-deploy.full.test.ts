@@ -30,13 +30,9 @@ class Shop {
   readonly #keys = [randomBytes(32)]
   readonly #nodes = new Set<current.ShoalNode>()
 
-  async start(
-    { createNode, defineService, method, stream }: Build,
-    name: string,
-    options: current.NodeOptions,
-  ): Promise<Replica> {
+  async start({ createNode, defineService, method, stream }: Build, name: string): Promise<Replica> {
     const seeds = [...this.#nodes].map(({ address }) => address)
-    const node = await createNode({ ...options, cluster: 'shop', bind: '127.0.0.1:0', name, keys: this.#keys, seeds })
+    const node = await createNode({ cluster: 'shop', bind: '127.0.0.1:0', name, keys: this.#keys, seeds })
     this.#nodes.add(node.on('fault', () => {}))
     const Payments = defineService(
       'payments',
@@ -109,35 +105,35 @@ class Shop {
 }
 
 for (const release of WIRE_RELEASES)
-  it.skipIf(!isInHistory(release)).each<[string, current.NodeOptions]>([
-    ['with', { defaults: '1.5' }],
-    ['without', {}],
-  ])(`a deploy from ${release} %s defaults and its rollback fail no call, stream or event`, async (_with, options) => {
-    const released = (await importRelease(release)) as Build
-    const shop = new Shop()
-    const replicas = [await shop.start(released, 'old-a', options), await shop.start(released, 'old-b', options)]
-    const steps = [
-      () => shop.start(current, 'new-a', {}),
-      () => shop.start(current, 'new-b', {}),
-      () => shop.start(released, 'back-a', options),
-      () => shop.start(released, 'back-b', options),
-    ]
-    for (const startNext of steps) {
-      replicas.push(await startNext())
-      await shop.untilConnected(replicas)
+  it.skipIf(!isInHistory(release))(
+    `a rolling deploy from ${release} and back fails no call, stream or event`,
+    async () => {
+      const released = (await importRelease(release)) as Build
+      const shop = new Shop()
+      const replicas = [await shop.start(released, 'old-a'), await shop.start(released, 'old-b')]
+      const steps = [
+        () => shop.start(current, 'new-a'),
+        () => shop.start(current, 'new-b'),
+        () => shop.start(released, 'back-a'),
+        () => shop.start(released, 'back-b'),
+      ]
+      for (const startNext of steps) {
+        replicas.push(await startNext())
+        await shop.untilConnected(replicas)
+        await replicas.shift()?.stop()
+      }
       await replicas.shift()?.stop()
-    }
-    await replicas.shift()?.stop()
-    const sentSoFar = [...shop.sent]
-    await until('every request has been handled', () => {
-      const handled = new Set(shop.handled)
-      return shop.failures.length > 0 || sentSoFar.every((request) => handled.has(request))
-    })
-    await replicas.shift()?.stop()
+      const sentSoFar = [...shop.sent]
+      await until('every request has been handled', () => {
+        const handled = new Set(shop.handled)
+        return shop.failures.length > 0 || sentSoFar.every((request) => handled.has(request))
+      })
+      await replicas.shift()?.stop()
 
-    expect(shop.failures).toEqual([])
-    // An event can be delivered again, but a call or a stream runs only once.
-    const callsOf = (requests: readonly string[]): string[] =>
-      requests.filter((each) => !each.startsWith('event')).sort()
-    expect(callsOf(shop.handled)).toEqual(callsOf(shop.sent))
-  })
+      expect(shop.failures).toEqual([])
+      // An event can be delivered again, but a call or a stream runs only once.
+      const callsOf = (requests: readonly string[]): string[] =>
+        requests.filter((each) => !each.startsWith('event')).sort()
+      expect(callsOf(shop.handled)).toEqual(callsOf(shop.sent))
+    },
+  )

@@ -12,11 +12,9 @@ describe.each(WIRE_RELEASES)('a cluster of release %s and this version', (releas
     const options = { cluster: 'mixed', bind: '127.0.0.1:0' }
     const oldNode = await released.createNode(options)
     const newNode = await createNode({ ...options, seeds: [oldNode.address] })
-    // A server of 1.x has no name, as before an upgrade. Later releases require a name.
-    const adapterOptions = release.startsWith('1.') ? ({} as never) : { name: 'default' }
     const oldServers = new SocketIoServers({
       Server,
-      createAdapter: (node) => released.createAdapter(node, adapterOptions),
+      createAdapter: (node) => released.createAdapter(node, { name: 'shop' }),
     })
     const newServers = new SocketIoServers()
     onTestFinished(async () => {
@@ -24,7 +22,7 @@ describe.each(WIRE_RELEASES)('a cluster of release %s and this version', (releas
       await Promise.all([oldServers.close(), newServers.close()])
     })
     const sender = oldServers.serve(oldNode)
-    const io = newServers.serve(newNode, { name: 'default' }, { connectionStateRecovery: {} })
+    const io = newServers.serve(newNode, { name: 'shop' }, { connectionStateRecovery: {} })
     const client = await newServers.connect(io)
     const [news, ticks] = [heard(client, 'news'), heard(client, 'tick')]
     await until('the client is known', async () => (await sender.fetchSockets().catch(() => [])).length === 1)

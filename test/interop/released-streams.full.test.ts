@@ -1,15 +1,14 @@
-/** Streams and uploads between release 1.8.1 and this version, on loopback. */
+/** Streams and uploads between the latest release and this version, on loopback. */
 
 import { once } from 'node:events'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createGateway } from '../../src/http/index.js'
 import * as current from '../../src/index.js'
-import { importRelease, isInHistory } from '../support/package/released-versions.js'
+import { importRelease, isInHistory, LATEST_RELEASE } from '../support/package/released-versions.js'
 
 type Version = typeof current
 
-const RELEASE = '1.8.1'
 const EVENT_SOURCE = { accept: 'text/event-stream', 'cache-control': 'no-cache', pragma: 'no-cache' }
 
 function contractOf({ defineService, method, stream }: Version) {
@@ -23,12 +22,12 @@ function contractOf({ defineService, method, stream }: Version) {
   )
 }
 
-describe.skipIf(!isInHistory(RELEASE))(`streams between release ${RELEASE} and this version`, () => {
+describe.skipIf(!isInHistory(LATEST_RELEASE))(`streams between release ${LATEST_RELEASE} and this version`, () => {
   const nodes: current.ShoalNode[] = []
   let released: Version
 
   beforeAll(async () => {
-    released = (await importRelease(RELEASE)) as Version
+    released = (await importRelease(LATEST_RELEASE)) as Version
   })
   afterEach(() => Promise.all(nodes.splice(0).map((node) => node.close())))
 

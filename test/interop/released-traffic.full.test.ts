@@ -6,7 +6,13 @@ import type { ClusterClient } from '../../src/client/cluster-client.js'
 import type { ShoalNode } from '../../src/index.js'
 import * as current from '../../src/index.js'
 import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.js'
-import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.js'
+import {
+  importRelease,
+  isInHistory,
+  LATEST_RELEASE,
+  type Shoal,
+  WIRE_RELEASES,
+} from '../support/package/released-versions.js'
 
 let nodes: ShoalNode[] = []
 afterEach(async () => {
@@ -60,9 +66,9 @@ describe('the traffic of a node', () => {
   }
 })
 
-it.skipIf(!isInHistory('1.8.0'))('the service map counts the running calls of both versions', async () => {
+it.skipIf(!isInHistory(LATEST_RELEASE))('the service map counts the running calls of both versions', async () => {
   const node = await start(current, 'current')
-  const released = await start(await importRelease('1.8.0'), 'released', node)
+  const released = await start(await importRelease(LATEST_RELEASE), 'released', node)
   const stop = new AbortController()
   onTestFinished(() => stop.abort())
   const hold = vi.fn(() => new Promise<void>((resolve) => stop.signal.addEventListener('abort', () => resolve())))

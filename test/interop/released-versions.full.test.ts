@@ -61,14 +61,12 @@ function blockingHandler(): { started: string[]; handler: (id: string) => Promis
   return { started, handler, release: open }
 }
 
-it('this version and every supported release, with and without defaults, exchange calls and events in one cluster', async ({
-  skip,
-}) => {
+it('this version and every supported release exchange calls and events in one cluster', async ({ skip }) => {
   skip(!WIRE_RELEASES.every(isInHistory), 'a release is not in the git history of this checkout')
   const received: string[] = []
-  const join = async (shoal: Shoal, name: string, options: current.NodeOptions = {}) => {
+  const join = async (shoal: Shoal, name: string) => {
     const seeds = nodes.map(({ address }) => address)
-    const node = await shoal.createNode({ ...options, cluster: 'mixed', bind: '127.0.0.1:0', name, seeds })
+    const node = await shoal.createNode({ cluster: 'mixed', bind: '127.0.0.1:0', name, seeds })
     nodes.push(node)
     const Greeter = shoal.defineService(name, { version: '1.0.0' }, { greet: shoal.method<[from: string], string>() })
     await node.provide(Greeter, { greet: (from) => `${from} > ${name}` })
@@ -76,10 +74,8 @@ it('this version and every supported release, with and without defaults, exchang
     return { shoal, node }
   }
   const members = [await join(current, 'current')]
-  for (const release of WIRE_RELEASES) {
-    const [shoal, name] = [await importRelease(release), release.replaceAll('.', '-')]
-    members.push(await join(shoal, `with-${name}`, { defaults: '1.5' }), await join(shoal, `without-${name}`))
-  }
+  for (const release of WIRE_RELEASES)
+    members.push(await join(await importRelease(release), `release-${release.replaceAll('.', '-')}`))
 
   // The calls use contracts, so that they are routed by version.
   const call = async ({ shoal, node }: (typeof members)[number], to: string): Promise<void> => {

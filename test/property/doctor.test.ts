@@ -20,7 +20,7 @@ const callsFail = (code: string, reason?: string): Partial<Probe> => ({
   report: { code, reason, message: 'failed' },
 })
 
-const NEED_REPORT: readonly Check[] = ['access', 'memory', 'descriptors']
+const NEED_REPORT: readonly Check[] = ['memory', 'descriptors']
 const NEED_STATS: readonly Check[] = [...NEED_REPORT, 'versions', 'clocks', 'loops']
 const NEED_RPC: readonly Check[] = [...NEED_STATS, 'calls']
 const NEED_GOSSIP: readonly Check[] = [...NEED_RPC, 'addresses', 'udp', 'names', 'views', 'deaths']
@@ -41,7 +41,6 @@ const CONDITIONS = {
   older: [{ report: { code: 'NO_METHOD', message: 'failed' } }, NEED_REPORT],
   udpBlocked: [{ udp: false }, ['udp']],
   loopBlocked: [{ stats: { ...STATS, loopLagMs: 3_000 } }, ['loops']],
-  open: [{ report: { ...REPORT, control: 'anyone' } }, ['access']],
 } satisfies Record<string, readonly [Partial<Probe>, readonly Check[]]>
 
 type Condition = keyof typeof CONDITIONS

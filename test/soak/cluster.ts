@@ -2,8 +2,6 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import { optionsFor } from '../../harness/release-options.js'
-import { LATEST_RELEASE } from '../../harness/releases.js'
 import { type Random, randomInt } from '../../src/base/random.js'
 import { until } from '../support/until.js'
 import type { Certificates } from './certificates.js'
@@ -69,7 +67,6 @@ export class Cluster {
       id,
       name: name ?? id,
       library: libraries[version],
-      options: version === 'previous' ? optionsFor(LATEST_RELEASE) : {},
       journal: join(folder, `${id}.ndjson`),
       databaseFolder: folder,
       host: network.address(host),

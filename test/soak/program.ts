@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { getHeapCodeStatistics } from 'node:v8'
 import { newOrders } from '../../harness/orders.mjs'
-import type { BuildOptions } from '../../harness/release-options.js'
 import { serveRequests } from '../../harness/serve-requests.js'
 import { seededRandom } from '../../src/base/random.js'
 import type { RpcNodeOptions, Subscription } from '../../src/index.js'
@@ -23,8 +22,6 @@ export interface Settings {
   readonly name: string
   /** The path of the bundle of shoal that this process runs. */
   readonly library: string
-  /** The options that this version needs for the node and its clients. */
-  readonly options: BuildOptions
   readonly journal: string
   readonly databaseFolder: string
   readonly host: string
@@ -99,7 +96,7 @@ let isOverloaded = false
 let isLeaving = false
 let probe: Subscription | undefined
 
-const shared = { ...settings.options, cluster: 'soak', seeds: hosts, keys: [settings.key] }
+const shared = { cluster: 'soak', seeds: hosts, keys: [settings.key] }
 const node = await shoal.createNode({ ...shared, name, bind: `${host}:7946` })
 write({ type: 'joined', node: name })
 node.on('fault', (fault: Error & { code?: string }) => {

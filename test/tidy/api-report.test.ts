@@ -19,7 +19,6 @@ it('the public types refer to no internal class', () => {
   expect(classes.sort()).toEqual(Object.values(PUBLIC_CLASSES).flat().sort())
 })
 
-it('only the option defaults is deprecated', () => {
-  const deprecated = Array.from(REPORT.matchAll(/@deprecated.*\n\s*(?:readonly )?(\w+)/g), ([, name]) => name)
-  expect(new Set(deprecated)).toEqual(new Set(['defaults']))
+it('no public name is deprecated', () => {
+  expect(REPORT).not.toContain('@deprecated')
 })

@@ -1,9 +1,9 @@
 /** Like `shoal.mjs`, but each call of the load generator publishes an event to a subscriber in the other process. */
 import { runCallPeer } from '../calls.mjs'
-import { buildOptions, loadShoal } from './load.mjs'
+import { loadShoal } from './load.mjs'
 
 const { createNode } = await loadShoal()
-const options = { ...buildOptions, cluster: process.env.BENCH_SHOAL_CLUSTER, bind: '127.0.0.1:0' }
+const options = { cluster: process.env.BENCH_SHOAL_CLUSTER, bind: '127.0.0.1:0' }
 let events = 0
 
 runCallPeer({

@@ -1,10 +1,10 @@
 /** Like `shoal.mjs`, but each call has an affinity key. The handler yields, so that the calls of many keys overlap. */
 import { setImmediate } from 'node:timers/promises'
 import { runCallPeer } from '../calls.mjs'
-import { buildOptions, loadShoal } from './load.mjs'
+import { loadShoal } from './load.mjs'
 
 const { createNode } = await loadShoal()
-const options = { ...buildOptions, cluster: process.env.BENCH_SHOAL_CLUSTER, bind: '127.0.0.1:0' }
+const options = { cluster: process.env.BENCH_SHOAL_CLUSTER, bind: '127.0.0.1:0' }
 const KEYS = Array.from({ length: 1_000 }, (_, index) => `room-${index}`)
 
 runCallPeer({

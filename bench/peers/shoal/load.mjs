@@ -2,9 +2,6 @@
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 
-/** The options that every node of this build needs, from the JSON in `BENCH_SHOAL_OPTIONS`. */
-export const buildOptions = JSON.parse(process.env.BENCH_SHOAL_OPTIONS ?? '{}')
-
 export async function loadShoal() {
   const entry = process.env.BENCH_SHOAL_ENTRY
   return entry.endsWith('.cjs') ? createRequire(import.meta.url)(fileURLToPath(entry)) : import(entry)

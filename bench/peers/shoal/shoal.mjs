@@ -4,7 +4,7 @@ import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, requireHeaders, sharedKey } from '../production.mjs'
 import { newChunk, newObject } from '../streams.mjs'
-import { buildOptions, loadShoal } from './load.mjs'
+import { loadShoal } from './load.mjs'
 
 const { createNode, currentCall, defineService, method } = await loadShoal()
 const cluster = process.env.BENCH_SHOAL_CLUSTER
@@ -21,7 +21,7 @@ function place(order) {
 
 async function startNode(name, seeds) {
   const encryption = isProduction ? { keys: [sharedKey().toString('base64')] } : {}
-  const node = await createNode({ name, cluster, bind: '127.0.0.1:0', seeds, ...buildOptions, ...encryption })
+  const node = await createNode({ name, cluster, bind: '127.0.0.1:0', seeds, ...encryption })
   // A node times its calls from the first use of `metrics()`.
   if (isProduction) node.metrics()
   return node

@@ -1,10 +1,10 @@
 /** Like `shoal.mjs`, but each call of the load generator opens a stream of three items and reads it to its end. */
 import { Readable } from 'node:stream'
 import { runCallPeer } from '../calls.mjs'
-import { buildOptions, loadShoal } from './load.mjs'
+import { loadShoal } from './load.mjs'
 
 const { createNode } = await loadShoal()
-const options = { ...buildOptions, cluster: process.env.BENCH_SHOAL_CLUSTER, bind: '127.0.0.1:0' }
+const options = { cluster: process.env.BENCH_SHOAL_CLUSTER, bind: '127.0.0.1:0' }
 const feeds = {
   async *generator(item) {
     yield* [item, item, item]

@@ -3,7 +3,7 @@
  * `{ do: join, addresses }` joins a node of `shoal.mjs` and waits for its service. Both report `{ event: cpu, us }`.
  */
 import { cpuUs, serveCommands } from '../program.mjs'
-import { buildOptions, loadShoal } from './load.mjs'
+import { loadShoal } from './load.mjs'
 
 let shoal
 
@@ -16,7 +16,7 @@ serveCommands({
   join: async ({ addresses }) => {
     const before = cpuUs()
     const cluster = process.env.BENCH_SHOAL_CLUSTER
-    const node = await shoal.createNode({ ...buildOptions, cluster, bind: '127.0.0.1:0', seeds: addresses.split(',') })
+    const node = await shoal.createNode({ cluster, bind: '127.0.0.1:0', seeds: addresses.split(',') })
     await node.waitForServices(['echo'], { timeout: 30_000 })
     const us = cpuUs() - before
     // Without a leave, the next node that joins would spend time on detecting the failure of this node.

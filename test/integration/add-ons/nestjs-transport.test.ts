@@ -270,10 +270,9 @@ it('supports patterns without a service name, and fails at once if no handler ma
 it('clients with equal options share one node, which starts and stops with the application', async () => {
   const first = await nodes.start('first')
   const node = { cluster: nodes.cluster, name: 'gateway', bind: '127.0.0.1:0', seeds: [first.address] }
-  // The option `defaults` has no effect, so it makes no difference.
-  const options = (name: string) => ({ node: { ...node, ...(name === 'USERS' && { defaults: '1.5' }) } })
+  const options = () => ({ node: { ...node } })
   class App {}
-  const client = (name: string) => ({ name, useFactory: () => ({ customClass: ShoalClient, options: options(name) }) })
+  const client = (name: string) => ({ name, useFactory: () => ({ customClass: ShoalClient, options: options() }) })
   Module({ imports: [ClientsModule.registerAsync([client('ORDERS'), client('USERS')])] })(App)
   const app = apps.add(await NestFactory.createApplicationContext(App, { logger: false }))
   expect(stateOf(first, 'gateway')).toBe('alive')

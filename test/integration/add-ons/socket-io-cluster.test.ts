@@ -125,15 +125,12 @@ describe('participating servers', () => {
     expect([a.news, b.news, chatB.news]).toEqual([[], [], [[0]]])
   })
 
-  it.each([undefined, {}])(
-    'createAdapter refuses the options %o, and gives the name for a rolling deploy',
-    async (options) => {
-      const node = await net.node()
-      expect(() => createAdapter(node, options as never)).toThrow(
-        /needs the option 'name'.*rolling deploy.*\{ name: 'default' \}.*authorize and waitForServices/,
-      )
-    },
-  )
+  it.each([undefined, {}])('createAdapter refuses the options %o, and asks for a name', async (options) => {
+    const node = await net.node()
+    expect(() => createAdapter(node, options as never)).toThrow(
+      /needs the option 'name'.*\{ name: 'shop' \}.*authorize and waitForServices/,
+    )
+  })
 
   it('createAdapter rejects invalid arguments by name', async () => {
     const node = await net.node()

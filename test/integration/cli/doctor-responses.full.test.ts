@@ -63,8 +63,7 @@ it('prints a note about a node with malformed responses, and still checks the ot
   })
   await eventually(async () => {
     const found = await doctorFindings(address)
-    const ofNode = found.filter(({ check }) => check !== 'access')
-    expect(ofNode.filter(({ ok, remark }) => !ok || remark)).toEqual([
+    expect(found.filter(({ ok, remark }) => !ok || remark)).toEqual([
       { check: 'calls', ok: true, remark: true, text: "no stats from 'odd': the response is malformed" },
     ])
     expect(found).toContainEqual({

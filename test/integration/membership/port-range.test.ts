@@ -143,6 +143,6 @@ describe('seeds', () => {
     const member = await start({ name: 'outside', bind: '127.0.0.1:0', seeds: [seed.address], authorize: () => false })
     await until('the seed lists the member', () => stateOf(seed, member.name) === 'alive')
     const findings = await doctorFindings(range.text)
-    expect(findings.find(({ check }) => check === 'access')?.text).toContain(`not checked: '${member.name}'`)
+    expect(findings.find(({ check }) => check === 'memory')?.text).toContain(`not checked: '${member.name}'`)
   })
 })

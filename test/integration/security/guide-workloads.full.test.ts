@@ -22,7 +22,7 @@ import { startNode } from '../../../src/node/create-node.js'
 import { recordingScreen } from '../../support/cli/recording-screen.js'
 import { runCli } from '../../support/cli/run-cli.js'
 import { findBlock, runBlock } from '../../support/docs/security-guide.js'
-import { importRelease, isInHistory } from '../../support/package/released-versions.js'
+import { importRelease, isInHistory, LATEST_RELEASE } from '../../support/package/released-versions.js'
 import { temporaryFolder } from '../../support/temporary-file.js'
 import { gate, until } from '../../support/until.js'
 
@@ -336,8 +336,8 @@ describe.each([SPIFFE, WILDCARD])('the $name recipe', (recipe) => {
     expect(node.health().ready).toBe(false)
   })
 
-  it.skipIf(!isInHistory('1.8.0'))('authorizes callers of version 1.8.0 by their workload', async () => {
-    const release = await importRelease('1.8.0')
+  it.skipIf(!isInHistory(LATEST_RELEASE))('authorizes callers of the latest release by their workload', async () => {
+    const release = await importRelease(LATEST_RELEASE)
     const shop = new Shop(recipe)
     await shop.billing()
     for (const app of ['api', 'web']) {

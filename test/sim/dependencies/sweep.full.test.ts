@@ -1,8 +1,7 @@
 /** Runs a few seeds of the dependency simulation. `npm run sim -- app --dependencies 1 300` runs many more. */
 import { describe, expect, it } from 'vitest'
-import { isInHistory } from '../../support/package/released-versions.js'
 import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { importBuild } from '../releases/builds.js'
+import { importFaultyBuild } from '../releases/builds.js'
 import { compare, invalidComparisons, missedTargets } from './checker.js'
 import { RECOMMENDED, runSeed } from './sweep.js'
 
@@ -23,8 +22,9 @@ describe('generated services with a sick dependency', () => {
   // The next test checks the simulation itself, and not the working tree.
   if (!IS_RELEASE_SUITE) return
 
-  it.skipIf(!isInHistory('1.1.0'))('miss both targets on version 1.1.0', async () => {
-    const { shoal } = await importBuild('1.1.0')
+  it('miss both targets in a faulty build whose services share one retry budget', async () => {
+    const from = 'tryTake(service: string, now: number): boolean {'
+    const { shoal } = await importFaultyBuild({ file: 'rpc/calls/retry-budget.ts', from, to: `${from} service = '';` })
     const result = await runSeed({ shoal, usesRemedies: true, failFastAfter: undefined }, HEDGING_SEED)
 
     expect(invalidComparisons(result)).toEqual([])

@@ -23,7 +23,7 @@ export interface FirstCause {
 }
 
 /** These checks read the real process, which all simulated nodes share. */
-const UNSIMULATED = ['access', 'clocks', 'memory', 'loops', 'descriptors']
+const UNSIMULATED = ['clocks', 'memory', 'loops', 'descriptors']
 
 const instancesOf = (node: ShoalNode) => node.getServices().seen.flatMap((service) => node.getInstances(service))
 

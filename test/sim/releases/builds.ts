@@ -1,11 +1,10 @@
 /** Bundles and imports the builds that the simulation compares. */
 import { randomUUID } from 'node:crypto'
-import { cp, mkdtemp, rm } from 'node:fs/promises'
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { optionsFor } from '../../../harness/release-options.js'
-import { bundleRelease, bundleWorkingTree, nameOf } from '../../../harness/releases.js'
+import { bundleRelease, bundleWorkingTree, type EditSource, nameOf } from '../../../harness/releases.js'
 import type * as main from '../../../src/index.js'
 import type * as testing from '../../../src/testing/index.js'
 
@@ -17,31 +16,44 @@ export interface Build {
   readonly shoal: Shoal
 }
 
+/** Replaces a piece of code in a file, whose path is relative to `src`. */
+export interface PlantedFault {
+  readonly file: string
+  readonly from: string
+  readonly to: string
+}
+
 const ENTRY_POINTS = ['src', 'src/testing']
 /** Vitest imports files below `node_modules` without transforming them. */
 const IMPORT_FOLDER = resolve(import.meta.dirname, '../../../node_modules/.cache/releases')
 
-/**
- * Imports the build of a version or commit, whose test networks get the options that make it comparable with the
- * working tree. Without an argument, imports the working tree.
- */
-export async function importBuild(revision?: string): Promise<Build> {
+/** Imports the build of a version or commit. Without an argument, imports the working tree. */
+export function importBuild(revision?: string): Promise<Build> {
+  if (revision === undefined) return importAs('the working tree', (folder) => bundleWorkingTree(ENTRY_POINTS, folder))
+  return importAs(nameOf(revision), (folder) => bundleRelease(revision, ENTRY_POINTS, folder))
+}
+
+/** Imports the working tree with a planted fault, so that a test can show that a checker finds it. */
+export function importFaultyBuild({ file, from, to }: PlantedFault): Promise<Build> {
+  const plant: EditSource = async (source) => {
+    const parts = (await readFile(join(source, file), 'utf8')).split(from)
+    if (parts.length !== 2) throw new Error(`to plant a fault, src/${file} must contain this code once: ${from}`)
+    await writeFile(join(source, file), parts.join(to))
+  }
+  return importAs('a faulty build', (folder) => bundleWorkingTree(ENTRY_POINTS, folder, plant))
+}
+
+async function importAs(name: string, bundle: (folder: string) => Promise<string>): Promise<Build> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-build-'))
   try {
-    if (revision === undefined)
-      return { name: 'the working tree', shoal: await importBundle(await bundleWorkingTree(ENTRY_POINTS, folder)) }
-    const shoal = await importBundle(await bundleRelease(revision, ENTRY_POINTS, folder))
-    const common = optionsFor(revision)
-    const createTestNetwork: Shoal['createTestNetwork'] = (options) =>
-      shoal.createTestNetwork({ ...common, ...options })
-    return { name: nameOf(revision), shoal: { ...shoal, createTestNetwork } }
+    return { name, shoal: await importBundle(await bundle(folder)) }
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
 }
 
 /** Imports a bundle from a temporary folder. */
-export async function importBundle(bundle: string): Promise<Shoal> {
+async function importBundle(bundle: string): Promise<Shoal> {
   const file = join(IMPORT_FOLDER, `${randomUUID()}.mjs`)
   try {
     await cp(bundle, file)

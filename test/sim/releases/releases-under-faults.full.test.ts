@@ -5,31 +5,42 @@
 import { beforeAll, describe, expect, it } from 'vitest'
 import { isInHistory, LATEST_RELEASE } from '../../../harness/releases.js'
 import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { type Build, importBuild } from './builds.js'
+import { type Build, importBuild, importFaultyBuild } from './builds.js'
 import { FaultSweep } from './faults/sweep.js'
 import { describeRegression } from './sweep.js'
 
-/** The faulty build has known regressions against its predecessor, so this pair shows that the comparison can fail. */
-const PREDECESSOR = '1.1.0'
-const FAULTY_BUILD = '1.2.0'
-/** The programs that show those regressions. Choose new seeds if a generator changes. */
+/** These faults show that the comparison can fail, each in one program. Choose new seeds if a generator changes. */
 const REGRESSIONS = [
-  { seed: 39, title: 'failed (restart)', cause: 'a check that cannot call its instance' },
-  { seed: 33, title: 'failed (rolling deploy)', cause: 'a long wait for several successes' },
-  { seed: 91, title: 'failed (hung instance)', cause: 'a circuit that stays closed' },
+  {
+    seed: 39,
+    title: 'failed (restart)',
+    cause: 'a late recovery from a failed check',
+    fault: { file: 'registry/health-check.ts', from: 'successes = 1,', to: 'successes = 20,' },
+  },
+  {
+    seed: 33,
+    title: 'failed (rolling deploy)',
+    cause: 'a long wait for several successes',
+    fault: { file: 'node/services/health-schedule.ts', from: 'const RETRY_MS = 1_000', to: 'const RETRY_MS = 60_000' },
+  },
+  {
+    seed: 91,
+    title: 'failed (hung instance)',
+    cause: 'a circuit that stays closed',
+    fault: { file: 'rpc/balancing/instance-health.ts', from: 'FAILURES_MAX = 5', to: 'FAILURES_MAX = Infinity' },
+  },
   {
     seed: 2,
     title: 'failed (short fault at peak load)',
     cause: 'a smaller retry budget',
+    fault: { file: 'rpc/calls/retry-budget.ts', from: 'TOKENS_MAX = 100', to: 'TOKENS_MAX = 10' },
   },
 ]
 
 /** These programs cover every scenario. */
 const SEEDS = [...REGRESSIONS.map(({ seed }) => seed), 1, 3, 6, 11, 30]
 
-const BUILDS = [PREDECESSOR, FAULTY_BUILD, LATEST_RELEASE]
-
-describe.skipIf(!BUILDS.every(isInHistory))('generated programs with faults', () => {
+describe.skipIf(!isInHistory(LATEST_RELEASE))('generated programs with faults', () => {
   let release: Build
 
   beforeAll(async () => {
@@ -49,8 +60,8 @@ describe.skipIf(!BUILDS.every(isInHistory))('generated programs with faults', ()
   // The other tests check the comparison itself, and not the working tree.
   if (!IS_RELEASE_SUITE) return
 
-  it.each(REGRESSIONS)('reveal $cause in a faulty build', async ({ seed, title }) => {
-    const sweep = new FaultSweep(await importBuild(PREDECESSOR), await importBuild(FAULTY_BUILD))
+  it.each(REGRESSIONS)('reveal $cause in a faulty build', async ({ seed, title, fault }) => {
+    const sweep = new FaultSweep(release, await importFaultyBuild(fault))
     const regressions = await sweep.runSeed(seed)
 
     expect(regressions).toContainEqual(expect.objectContaining({ title }))

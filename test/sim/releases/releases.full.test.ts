@@ -2,12 +2,44 @@
 import { beforeAll, describe, expect, it } from 'vitest'
 import { isInHistory, LATEST_RELEASE } from '../../../harness/releases.js'
 import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { type Build, importBuild } from './builds.js'
+import { type Build, importBuild, importFaultyBuild, type PlantedFault } from './builds.js'
 import { describeRegression, Sweep } from './sweep.js'
 
-/** This build has known regressions, so it shows that the comparison can fail. */
-const FAULTY_BUILD = '1.1.0'
-/** Between them, these programs show those regressions. Choose new seeds if the generator changes. */
+const START_HANDLER = 'startHandler(this.#parts.rpc, subscriber, run, this.#parts.clock.monotonicMs())'
+/** Each fault shows that one kind of comparison can fail. */
+const REGRESSIONS: readonly (PlantedFault & { readonly title: string; readonly seed: number })[] = [
+  {
+    title: 'failed (batch call)',
+    seed: 12,
+    file: 'rpc/calls/call.ts',
+    from: 'isLowPriority: isLowPriority(options, served),',
+    to: "isLowPriority: isLowPriority(options, served) && (() => { throw new Error('planted') })(),",
+  },
+  { title: 'header (handled event)', seed: 74, file: 'events/handler-call.ts', from: 'run.from.headers', to: '{}' },
+  {
+    title: 'context (event)',
+    seed: 26,
+    file: 'events/subscribers.ts',
+    from: 'inIsolatedContext(() => this.#dispatch(incoming))',
+    to: 'this.#dispatch(incoming)',
+  },
+  { title: 'lost (event)', seed: 26, file: 'events/subscribers.ts', from: START_HANDLER, to: 'true' },
+  {
+    title: 'slower (event)',
+    seed: 26,
+    file: 'events/subscribers.ts',
+    from: START_HANDLER,
+    to: `this.#parts.clock.setTimeout(() => ${START_HANDLER}, 1_000)`,
+  },
+  {
+    title: 'schema work',
+    seed: 74,
+    file: 'rpc/api/schemas.ts',
+    from: 'run(input, given[0])',
+    to: 'Array.from({ length: 10 }, () => run(input, given[0]))[0]',
+  },
+]
+/** Choose new seeds if the generator changes. */
 const SEEDS = [12, 26, 74]
 
 describe.skipIf(!isInHistory(LATEST_RELEASE))('generated programs', () => {
@@ -27,22 +59,13 @@ describe.skipIf(!isInHistory(LATEST_RELEASE))('generated programs', () => {
     )
   })
 
-  // The next test checks the comparison itself, and not the working tree.
+  // The other tests check the comparison itself, and not the working tree.
   if (!IS_RELEASE_SUITE) return
 
-  it.skipIf(!isInHistory(FAULTY_BUILD))('reveal the regressions of a faulty build', async () => {
-    const sweep = new Sweep(release, await importBuild(FAULTY_BUILD))
-    for (const seed of SEEDS) await sweep.runSeed(seed)
+  it.each(REGRESSIONS)('reveal $title in a faulty build', async ({ title, seed, ...fault }) => {
+    const sweep = new Sweep(release, await importFaultyBuild(fault))
+    await sweep.runSeed(seed)
 
-    expect(sweep.rejected().map(({ title }) => title)).toEqual(
-      expect.arrayContaining([
-        'failed (batch call)',
-        'header (handled event)',
-        'context (event)',
-        'lost (event)',
-        'schema work',
-        'slower (validated call)',
-      ]),
-    )
+    expect(sweep.rejected().map(({ title }) => title)).toContain(title)
   })
 })

@@ -42,7 +42,6 @@ export const EMPTY_REPORT: NodeReport = {
   pauses: [],
   limits: [],
   expiring: [],
-  control: 'operators',
   groups: [],
   lastErrors: { served: [], made: [] },
   leaves: [],

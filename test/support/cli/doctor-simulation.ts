@@ -49,8 +49,7 @@ export function checkProbes(probes: readonly Probe[], ...nodes: ShoalNode[]): st
     })),
   )
   return diagnose(probes, 'test', instances as unknown as Parameters<typeof diagnose>[2]).flatMap(
-    ({ check, ok, remark, text }) =>
-      (ok && !remark) || check === 'access' ? [] : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`],
+    ({ check, ok, remark, text }) => (ok && !remark ? [] : [`${ok ? 'note' : 'FAIL'} ${check}: ${text}`]),
   )
 }
 

@@ -1,4 +1,4 @@
-/** Installs the examples of 1.8.1 with a version of shoal, and replaces their processes one at a time under load. */
+/** Installs the examples of the latest release with a version of shoal, and replaces their processes one at a time under load. */
 import { type ChildProcess, execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises'
@@ -6,9 +6,10 @@ import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { expect, onTestFinished } from 'vitest'
+import { linkPinnedPackages } from '../../../harness/releases.js'
 import { freePort } from '../network/free-ports.js'
 import { pause, until } from '../until.js'
-import { extractFiles } from './released-programs.js'
+import { extractFiles, RELEASE } from './released-programs.js'
 
 export interface Example {
   /** One entry for each process, in the order of a deploy. The first process is the HTTP gateway. */
@@ -44,6 +45,7 @@ export async function installRelease(project: string): Promise<void> {
   await mkdir(home, { recursive: true })
   await extractFiles(home, ['src', 'scripts', 'package.json', 'tsconfig.json', 'tsup.config.ts'])
   await symlink(join(ROOT, 'node_modules'), join(home, 'node_modules'), 'junction')
+  await linkPinnedPackages(RELEASE, join(home, 'src'))
   await writeFile(join(home, 'esm.config.ts'), "import all from './tsup.config.js'\nexport default all[0]\n")
   const tsup = join(ROOT, 'node_modules/tsup/dist/cli-default.js')
   await promisify(execFile)(process.execPath, [tsup, '--config', 'esm.config.ts', '--silent'], { cwd: home })

@@ -1,10 +1,10 @@
-/** Extracts the manual and the examples of 1.8.1 from the git history, and applies the upgrade steps to them. */
+/** Extracts the manual and the examples of the latest release from the git history, and applies the upgrade steps to them. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { cp, mkdir, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { commitOf } from '../../../harness/releases.js'
+import { commitOf, LATEST_RELEASE } from '../../../harness/releases.js'
 
 interface Edit {
   /** The upgrade step in `CHANGELOG.md` that asks for this edit. */
@@ -15,22 +15,9 @@ interface Edit {
   readonly to: string
 }
 
-export const RELEASE = '1.8.1'
+export const RELEASE: string = LATEST_RELEASE
 /** All changes that the programs need. An edit without an upgrade step would hide a break. */
-const EDITS: readonly Edit[] = [
-  ...['a', 'b', 'node'].map((node) => ({
-    step: "Pass `{ name: 'default' }`",
-    file: 'docs/guide/socket-io.md',
-    from: `createAdapter(${node})`,
-    to: `createAdapter(${node}, { name: 'default' })`,
-  })),
-  {
-    step: "Replace the option by `versions: 'compatible'`",
-    file: 'examples/auction/contract.ts',
-    from: "versions: 'major'",
-    to: "versions: 'compatible'",
-  },
-]
+const EDITS: readonly Edit[] = []
 
 /** The examples and the globals of the guides import these entry points by relative paths into `src`. */
 const ENTRY_POINTS = {
@@ -40,6 +27,11 @@ const ENTRY_POINTS = {
   'src/nestjs': 'shoal/nestjs',
   'src/testing': 'shoal/testing',
 }
+/**
+ * The released shop runs with the packages of today's shop, so it needs today's setup of the OpenTelemetry SDK. That file
+ * does not import shoal, so replacing it hides no break.
+ */
+const TELEMETRY = 'examples/shop/src/telemetry.ts'
 const ROOT = resolve(import.meta.dirname, '../../..')
 const run = promisify(execFile)
 
@@ -52,6 +44,7 @@ export async function extractFiles(folder: string, paths: readonly string[]): Pr
 export async function extractPrograms(folder: string): Promise<void> {
   await extractFiles(folder, ['docs', 'examples', 'README.md', 'test/support/guide-globals.ts'])
   await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
+  await cp(join(ROOT, TELEMETRY), join(folder, TELEMETRY))
   for (const [path, name] of Object.entries(ENTRY_POINTS)) {
     await mkdir(join(folder, path), { recursive: true })
     await writeFile(join(folder, path, 'index.ts'), `export * from '${name}'\n`)

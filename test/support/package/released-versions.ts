@@ -4,7 +4,7 @@ import { cp, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleRelease, commitOf } from '../../../harness/releases.js'
+import { bundleRelease, commitOf, type EditSource } from '../../../harness/releases.js'
 import type * as commandLine from '../../../src/cli/command-line.js'
 import type * as http from '../../../src/http/index.js'
 import type * as current from '../../../src/index.js'
@@ -16,6 +16,7 @@ import type * as socketIo from '../../../src/socket-io/index.js'
 export {
   commitOf,
   isInHistory,
+  LATEST_RELEASE,
   RELEASES,
   releasesSince,
   WIRE_RELEASES,
@@ -30,7 +31,7 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 /** Vitest imports files below `node_modules` without transforming them. `npm ci` empties this cache. */
 const CACHE = join(ROOT, 'node_modules/.cache/releases')
 
-/** Bundles the main entry point of a release and imports it. The bundle uses the dependencies that are installed today. */
+/** Bundles the main entry point of a release and imports it. */
 export function importRelease(release: string): Promise<Shoal> {
   return importEntryPoints(release, ['src'])
 }
@@ -67,8 +68,6 @@ export function importReleasedCli(release: string): Promise<Pick<typeof commandL
   return importEntryPoints(release, ['src/cli/command-line.js'], edit)
 }
 
-type EditSource = Parameters<typeof bundleRelease>[3]
-
 async function importEntryPoints<Exports>(
   release: string,
   entryPoints: readonly string[],
@@ -83,7 +82,7 @@ async function cacheRelease(
   release: string,
   entryPoints: readonly string[],
   file: string,
-  edit: EditSource,
+  edit: EditSource | undefined,
 ): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-release-'))
   try {

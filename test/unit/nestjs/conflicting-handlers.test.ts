@@ -58,7 +58,7 @@ describe('a server without the option service', () => {
       expect(await listenTo(pattern, false)).toMatchObject({
         code: 'INVALID_ARGUMENT',
         message: expect.stringMatching(
-          /names no service.*rolling deploy.*service: 'nest'.*authorize and waitForServices/,
+          /names no service.*clients without that option.*service: 'nest'.*authorize and waitForServices/,
         ),
       })
       expect(await listenTo(pattern, false, 'nest')).toBeUndefined()

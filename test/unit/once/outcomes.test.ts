@@ -211,13 +211,4 @@ describe('the option quorum', () => {
     await net.run(worker.stop())
     expect(started).toEqual([])
   })
-
-  it('is suggested in place of the unknown option atLeast', async () => {
-    const node = await start('a')
-    const options = { atLeast: 3 } as never
-    const error = /unknown option .*'atLeast'.* Did you mean 'quorum'/
-    await expect(runOnce(node, 'job', () => {}, options)).rejects.toThrow(error)
-    await expect(keepOne(node, 'worker', () => {}, options)).rejects.toThrow(error)
-    expect(() => cronCoordinator(node, options)).toThrow(error)
-  })
 })

@@ -291,7 +291,7 @@ describe('a test network rejects', () => {
   it.each<[object, string]>([
     [
       { latency: 5 },
-      "unknown option of a test network: 'latency'; the names are seed, latencyMs, jitterMs, loss, time, cluster, defaults. Did you mean 'latencyMs'?",
+      "unknown option of a test network: 'latency'; the names are seed, latencyMs, jitterMs, loss, time, cluster. Did you mean 'latencyMs'?",
     ],
     [{ seed: 1.5 }, 'seed must be a whole number, got 1.5'],
     [{ latencyMs: -1 }, 'latencyMs must be a number of ms from 0 to 60000, got -1'],

@@ -1,9 +1,9 @@
-/** Both sides of a connection refuse a peer that lacks a feature bit, as the releases before 1.6.0 do. */
+/** Both sides of a connection refuse a peer that lacks a feature bit. */
 import { expect, it } from 'vitest'
-import { Feature, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
+import { OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
 import { helloFrame, SessionPair, welcomeFrame } from '../../../support/rpc/session-pair.js'
 
-const REQUIRED = Object.entries(Feature).filter(([, bit]) => bit !== Feature.mayPause)
+const REQUIRED = Array.from({ length: 31 }, (_, index) => 1 << index).filter((bit) => (OWN_FEATURES & bit) !== 0)
 
 function handshake(features: number): SessionPair {
   const pair = new SessionPair()
@@ -13,12 +13,12 @@ function handshake(features: number): SessionPair {
   return pair
 }
 
-// Nodes of 1.8 announce this number, and use a part of the protocol only if their peer announces it too.
-it('announces the feature bits of 1.8', () => {
+// A node of 2.0.0 refuses a peer that lacks one of these bits.
+it('announces the feature bits of 2.0.0', () => {
   expect(OWN_FEATURES).toBe(14_331)
 })
 
-it.each(REQUIRED)('refuses a hello and a welcome without the bit %s', (_name, bit) => {
+it.each(REQUIRED)('refuses a hello and a welcome without the bit %s', (bit) => {
   const { caller, callee, counters } = handshake(OWN_FEATURES & ~bit)
   expect([caller.isReady, callee.state, counters.snapshot()]).toEqual([false, 'refused', { 'wrong-version': 2 }])
 })
