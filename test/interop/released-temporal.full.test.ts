@@ -16,7 +16,7 @@ const TEXTS = {
   Duration: '-P1Y2M3DT4H5M6.007S',
 }
 const VALUES = Object.fromEntries(
-  Object.entries(TEXTS).map(([name, text]) => [name, Temporal[name as keyof typeof TEXTS].from(text)]),
+  Object.entries(TEXTS).map(([name, text]) => [name, Reflect.get(globalThis, 'Temporal')[name].from(text)]),
 )
 
 /** Returns what the receiver gets as a result, the data of an error, a stream item, an argument and an event. */
