@@ -7,7 +7,7 @@ import * as once from '../../src/once/index.js'
 import * as socketIo from '../../src/socket-io/index.js'
 import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
 import { recordingScreen } from '../support/cli/recording-screen.js'
-import { runCli } from '../support/cli/run-cli.js'
+import { OPERATOR_TOKEN, runCli } from '../support/cli/run-cli.js'
 import {
   importReleaseWithAddOns,
   isInHistory,
@@ -41,7 +41,8 @@ describe.skipIf(!isInHistory(LATEST_RELEASE))(`a cluster of release ${LATEST_REL
   async function start(shoal: ShoalWithAddOns): Promise<Replica> {
     const name = `${shoal === current ? 'new' : 'old'}-${++started}`
     const seeds = replicas.map(({ node }) => node.address)
-    const node = await shoal.createNode({ cluster: CLUSTER, name, bind: '127.0.0.1:0', seeds })
+    const operators = { tokens: [OPERATOR_TOKEN] }
+    const node = await shoal.createNode({ cluster: CLUSTER, name, bind: '127.0.0.1:0', seeds, operators })
     const replica = { shoal, node: node.on('fault', () => {}) }
     replicas.push(replica)
     await until(`all nodes know ${name}`, () =>
@@ -99,7 +100,7 @@ describe.skipIf(!isInHistory(LATEST_RELEASE))(`a cluster of release ${LATEST_REL
 
   it('drains a released node with drain --all', async () => {
     const { node } = await start(released)
-    const env = { SHOAL_CLUSTER: CLUSTER, SHOAL_SEEDS: node.address }
+    const env = { SHOAL_CLUSTER: CLUSTER, SHOAL_SEEDS: node.address, SHOAL_OPERATOR_TOKENS: OPERATOR_TOKEN }
     const screen = recordingScreen()
     await runCli(['drain', node.name, '--all', '--json', '--timeout', '60'], env, screen)
     expect(screen.printed.map((line) => JSON.parse(line))).toMatchObject([{ drained: true, background: 'drained' }])

@@ -20,9 +20,8 @@ it.skipIf(!isInHistory(LATEST_RELEASE))(
     onTestFinished(() => old.close())
 
     const http = { route: 'POST /login', statuses: [201] }
-    // A gateway whose contract has no `input` sends an empty object, which `z.void()` would refuse.
-    const Users = defineService('users', VERSION, { login: method<[], string>({ http, input: z.any() }) })
-    const OldUsers = released.defineService('users', VERSION, { login: released.method({ http }) })
+    const Users = defineService('users', VERSION, { login: method<[], string>({ http, input: z.void() }) })
+    const OldUsers = released.defineService('users', VERSION, { login: released.method({ http, input: z.void() }) })
     const login = released.method({ http: 'POST /relay', input: z.void() })
     const Relay = released.defineService('relay', VERSION, { login })
     await provider.provide(Users, {

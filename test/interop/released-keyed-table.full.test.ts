@@ -150,7 +150,7 @@ it.skipIf(POSTGRES_MISSING || !isInHistory(LATEST_RELEASE))(
       })
       await Promise.all(writers)
       await untilShipped(pool)
-      const expected = ['released', 'current'].flatMap((name) => [`${name} add`, `${name} remove`, `${name} ship`])
+      const expected = ['current', 'released'].flatMap((name) => [`${name} add`, `${name} remove`, `${name} ship`])
       await expect.poll(() => [...actions].sort(), { timeout: TIMEOUT_MS }).toEqual(expected)
       await sendCallsDuring(old.node.shutdown())
       await sendCalls()
