@@ -101,8 +101,8 @@ describe.skipIf(!isInHistory(RELEASE) || shopMissing)(`a rolling upgrade from ${
     const schema = evaluate(
       join(oldProject, 'examples/auction'),
       `import { postgresStore } from 'shoal/keyed'
-      import { STORE_OPTIONS, TABLE } from './store.js'
-      console.log(postgresStore({ query() {} }, TABLE, STORE_OPTIONS).schema)`,
+      import { TABLE } from './store.js'
+      console.log(postgresStore({ query() {} }, TABLE).schema)`,
     )
     for (const statement of [schema, RECORD_ROUNDS]) await queryRows(url, statement)
     const auction = new Deployment({

@@ -13,7 +13,7 @@ const REGRESSIONS: readonly (PlantedFault & { readonly title: string; readonly s
     seed: 12,
     file: 'rpc/calls/call.ts',
     from: 'isLowPriority: isLowPriority(options, served),',
-    to: "isLowPriority: isLowPriority(options, served) && (() => { throw new Error('planted') })(),",
+    to: "isLowPriority: isLowPriority(options, served) && (() => { throw invalidArgument('planted') })(),",
   },
   { title: 'header (handled event)', seed: 74, file: 'events/handler-call.ts', from: 'run.from.headers', to: '{}' },
   {
