@@ -19,9 +19,9 @@ const REGRESSIONS: readonly (PlantedFault & { readonly title: string; readonly s
   {
     title: 'context (event)',
     seed: 26,
-    file: 'events/subscribers.ts',
-    from: 'inIsolatedContext(() => this.#dispatch(incoming))',
-    to: 'this.#dispatch(incoming)',
+    file: 'base/async-context.ts',
+    from: 'withoutStores.runInAsyncScope(captureContext)(work)',
+    to: 'work()',
   },
   { title: 'lost (event)', seed: 26, file: 'events/subscribers.ts', from: START_HANDLER, to: 'true' },
   {
