@@ -13,8 +13,6 @@ const PAGE = ['adapters', 'http', 'jobs', 'keyed-state']
   .join('\n')
 /** Each function rejects an unknown option before it uses the node. */
 const NO_NODE = undefined as unknown as ShoalNode
-/** These options are accepted, but the manual uses their current names. */
-const DEPRECATED = ['atLeast']
 const UNKNOWN = { zzz: 1 } as never
 const UNKNOWN_IN_ROUTE = { route: 'GET /b', zzz: 1 } as never
 
@@ -32,10 +30,7 @@ async function acceptedOptions(passUnknownOption: () => unknown): Promise<string
     .catch((reason: unknown) => reason)
   expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', message: expect.stringContaining('zzz') })
   const [list = ''] = /\w+(?:, \w+)*$/.exec((error as Error).message) ?? []
-  return list
-    .split(', ')
-    .filter((name) => !DEPRECATED.includes(name))
-    .sort()
+  return list.split(', ').sort()
 }
 
 describe('the reference of the add-ons', () => {

@@ -98,6 +98,8 @@ export const RELEASE_ONLY: string[] = [
   // These files check the wording of compiler errors, and the CLI with unusual outputs.
   'test/process/package/contracts-package.full.test.ts',
   'test/process/cli/cli-closed-output.test.ts',
+  // This file installs the newest dependencies from the registry.
+  'test/process/package/fresh-install.full.test.ts',
   // Wine, Deno and Bun are large installations for two files.
   'test/process/package/{runtimes,wine}.full.test.ts',
   // Only a release uses these benchmark tools.
