@@ -1,15 +1,17 @@
 /**
  * A seeded simulation of `shoal/once`. Every process schedules the same jobs with its own clock skew, and in some seeds
  * also competes for a worker. Meanwhile processes crash, leave, freeze, are partitioned and are replaced in rolling
- * deploys, and packets are lost. At the end, the remaining processes try every job again. `once-history.ts` has the
- * checks. The cluster is small and the run is short, so that thousands of seeds are affordable.
+ * deploys, and packets are lost. In some seeds, a flood of other IDs then evicts the jobs from the tables, and further
+ * failures follow. At the end, the remaining processes try every job again. `once-history.ts` has the checks. The
+ * cluster is small and the run is short, so that thousands of seeds are affordable.
  */
 
 import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
 import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.js'
 import { cronCoordinator, keepOne, type QuorumOptions, runOnce, type WorkContext } from '../../../src/once/index.js'
-import { isLease, isWorkerId } from '../../../src/once/lease.js'
+import { isLease, isWorkerId, ONCE_SERVICE } from '../../../src/once/lease.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { floodLeases, giveToTable } from '../../support/add-ons/finished-jobs.js'
 import { checkJob, type Fault, hasOutcome, type Job, type JobRun, type Period } from './once-history.js'
 
 const FAILURES = ['crash', 'leave', 'deploy', 'freeze', 'partition'] as const
@@ -24,6 +26,7 @@ const RESULTS = [
   'workers',
   'cutConfirmations',
   'distrusted',
+  'evicted',
 ] as const
 export type Counts = Record<(typeof FAILURES | typeof RESULTS)[number], number>
 /** What a simulation counts, so that a test can show that its seeds have exercised each case. */
@@ -77,7 +80,7 @@ class Simulation {
     this.#hasWorker = random() < 0.25
   }
 
-  async run(): Promise<void> {
+  async run(hasFlood: boolean): Promise<void> {
     const size = this.#pick([3, 3, 3, 4, 5])
     if (this.#hasQuorum) this.#quorum = { quorum: Math.floor(size / 2) + 1 }
     await Promise.all(Array.from({ length: size }, () => this.#start('participates')))
@@ -85,6 +88,10 @@ class Simulation {
     this.#net.setLoss(this.#random() < 0.5 ? 0 : 0.03 * this.#random())
     await Promise.all([this.#scheduleJobs(), this.#injectFailures()])
     await Promise.all(this.#calls)
+    if (hasFlood) {
+      await this.#flood()
+      await this.#injectFailures()
+    }
     // After this deploy, no process has used `shoal/once`, so the IDs survive only as handed-over records.
     if (!this.#hasWorker && !this.#hasQuorum && this.#random() < 0.25) await this.#deploy()
     // A process that was not allowed to run a job, or whose run was aborted, tries again as an application would.
@@ -182,6 +189,18 @@ class Simulation {
     if (hasThrown || run.outcome === 'lost') throw new Error(`${job.id} ${run.outcome}`)
   }
 
+  /** Leaves only the hashes of the finished jobs on the participants. */
+  async #flood(): Promise<void> {
+    this.#log('other IDs flood the tables')
+    const leases = floodLeases()
+    for (const node of this.#running.keys()) {
+      if (!node.getNodes(ONCE_SERVICE).includes(node.name)) continue
+      await giveToTable(node, leases)
+      const kept = (await node.callCb(ONCE_SERVICE, 'notes', [], { nodes: [node.name] })) as readonly { id: string }[]
+      this.counts.evicted += this.#jobs.filter((job) => !kept.some(({ id }) => id === job.id)).length
+    }
+  }
+
   /** Injects one or two failures, one after the other. */
   async #injectFailures(): Promise<void> {
     for (let left = this.#pick([1, 2]); left > 0; left--) {
@@ -274,10 +293,10 @@ function isUnfinished(job: Job): boolean {
   return job.retry ? !hasOutcome(job, 'succeeded', 'failed') : job.runs.length === 0
 }
 
-/** Every fourth seed uses a majority quorum. `log` receives a line for each step, to debug a seed. */
+/** Every fourth seed uses a majority quorum, and every twentieth has a flood. `log` receives a line for each step, to debug a seed. */
 export async function simulateOnce(seed: number, log: (line: string) => void = () => {}): Promise<OnceFindings> {
   await using net = createTestNetwork({ seed, latencyMs: 1, jitterMs: 2 })
   const simulation = new Simulation(net, seededRandom(seed), seed % 4 === 0, log)
-  await net.run(simulation.run(), { timeout: 300_000 })
+  await net.run(simulation.run(seed % 20 === 10), { timeout: 300_000 })
   return { problems: [...simulation.problems], counts: simulation.counts }
 }

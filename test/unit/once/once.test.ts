@@ -359,22 +359,17 @@ describe('LeaseTable', () => {
     const table = new LeaseTable(() => false)
     for (let id = 0; id < LEASES_MAX + 250; id++) table.write(lease(`${id}`, 'a', 'ended'), 0)
     expect(table.all(0)).toHaveLength(LEASES_MAX)
-    expect(table.write(lease('5', 'b', 'asks'), 0)).toBeUndefined()
-    expect(table.write(lease('500', 'b', 'asks'), 0)).toMatchObject({ node: 'a', phase: 'ended' })
+    expect(table.find('5', 0)).toBeUndefined()
+    expect(table.find('500', 0)).toMatchObject({ node: 'a', phase: 'ended' })
   })
 
-  it('evicts the lease that expires first, keeps running leases, and reports the overflow', () => {
-    let overflows = 0
-    const table = new LeaseTable(
-      () => false,
-      () => overflows++,
-    )
+  it('evicts the lease that expires first, and keeps running leases', () => {
+    const table = new LeaseTable(() => false)
     table.write(lease('rare', 'a', 'ended', 90_000), 0)
     table.write(lease('works', 'a', 'runs', 10), 0)
     for (let id = 0; id < LEASES_MAX + 250; id++) table.write(lease(`${id}`, 'a', 'ended'), 0)
-    expect(table.write(lease('rare', 'b', 'asks'), 1)).toMatchObject({ phase: 'ended' })
+    expect(table.write(lease('rare', 'b', 'asks'), 1)).toMatchObject({ node: 'a', phase: 'ended' })
     expect(table.write(lease('works', 'b', 'asks'), 1)).toMatchObject({ phase: 'runs' })
-    expect(overflows).toBe(1)
   })
 
   it.each([
@@ -413,17 +408,6 @@ describe('LeaseTable', () => {
     for (let id = 0; id < LEASES_MAX + 500; id++) table.write(lease(idOf(id), 'a', 'ended', 3_600_000), 1)
     expect(table.find(idOf(0), 2)).toBeUndefined()
     expect(payouts.filter((id) => table.find(id, 2) === undefined)).toEqual([])
-  })
-
-  it('reports once a minute that it is full, until its leases expire', () => {
-    let reports = 0
-    const table = new LeaseTable(
-      () => false,
-      () => reports++,
-    )
-    for (let id = 0; id < LEASES_MAX; id++) table.write(lease(`${id}`, 'a', 'ended', 150_000), 0)
-    for (let now = 0; now < 600_000; now += 1_000) table.reportIfFull(now)
-    expect(reports).toBe(3)
   })
 
   it('keeps the lease with the highest step, in whichever order the leases of a run arrive', () => {
