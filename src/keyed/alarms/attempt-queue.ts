@@ -47,6 +47,10 @@ export class AttemptQueue {
     return this.#pauses > 0
   }
 
+  get isWriting(): boolean {
+    return this.#working !== undefined
+  }
+
   /** Resolves with the record that refuses the attempt, or with `undefined` if there is none or the query has failed. */
   begin(attempt: Attempt): Promise<AttemptRecord | undefined> {
     return new Promise((resolve) => {

@@ -40,6 +40,11 @@ export class Attempts {
     this.#queue = new AttemptQueue(store, clock, monitor)
   }
 
+  /** Whether this node has yet to remove a record, which would otherwise count as a crash. */
+  get isBusy(): boolean {
+    return this.#recorded.size > 0 || this.#queue.isWriting
+  }
+
   /** Records an attempt of a late alarm, or resolves with false if that alarm must wait. Never rejects. */
   async begin(alarm: AlarmId): Promise<boolean> {
     const id = idOf(alarm)
