@@ -89,7 +89,9 @@ it('recordAttempts does not wait to remove a record that another node has locked
 })
 
 it('recordAttempts does not scan a table that a backlog has filled with dead rows', async () => {
-  const { pool, schema, recordAttempts } = await setUp(1)
+  const { pool, schema } = await setUp(1)
+  // The statistics need a transaction, which the store accepts only through a wrapper.
+  const { recordAttempts } = trackingStore({ query: (text, values) => pool.query(text, values) })
   await pool.query(`${schema} ANALYZE lots_shoal_tries; BEGIN;
     INSERT INTO lots_shoal_tries SELECT n, 'close', 1, 1 FROM generate_series(1, 10000) n; DELETE FROM lots_shoal_tries`)
   const scans = async () =>

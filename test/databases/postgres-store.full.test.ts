@@ -100,7 +100,10 @@ it('the schema ends with a semicolon, so that a migration can continue after it'
 it.each(['repeatable\\ read', 'serializable'])(
   'a save that meets another writer reports a conflict, and not an error (%s)',
   async (level) => {
-    const { url, pool: other, store: otherStore } = await setUp(1)
+    const { url, pool: otherPool } = await setUp(1)
+    const other = await otherPool.connect()
+    onTestFinished(() => other.release())
+    const otherStore = postgresStore(other, 'lots')
     const pool = openPool(url, { options: `-c default_transaction_isolation=${level}` })
     await other.query(otherStore.schema)
     for (const previous of [undefined, rowOf(1)]) {
