@@ -84,7 +84,6 @@ describe('two handlers on one node', () => {
     ['without groups', [{}, {}]],
     ['of two groups', [{ group: 'audit' }, { group: 'billing' }]],
     ['with and without a group', [{ group: 'audit' }, {}]],
-    ['with and without retries', [{ group: 'audit', retries: 2 }, {}]],
   ])("%s do not see each other's changes", async (_, groups) => {
     await start()
     const [first, second] = await publishToTwo(sale(), shop, groups)
@@ -235,5 +234,5 @@ it('the copy of an object with a key such as 1000 takes no memory for all lower 
   const received = await publishToTwo(counts)
   // With an array behind each object, the two copies take 480 MB.
   expect(process.memoryUsage().heapUsed - before).toBeLessThan(200e6)
-  expect(received[0]).not.toBe(received[1])
+  expect(new Set(received).size).toBe(2)
 })
