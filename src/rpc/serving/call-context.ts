@@ -9,7 +9,11 @@ export interface CallContext {
   readonly caller: CallerIdentity
   /** Returns the milliseconds until the deadline, or 0 if the deadline has passed. */
   remaining(): number
-  /** Aborted when the caller cancels the call or disconnects, or when the deadline passes. */
+  /**
+   * Aborted when the caller cancels the call or disconnects, or when the deadline passes. If an HTTP client or a Nest
+   * subscriber leaves, the calls that the handler makes continue, unless you pass this signal to them. An idempotent GET
+   * route and a stream cancel their calls without that.
+   */
   readonly signal: AbortSignal
   /**
    * Aborted when the service or its node starts to drain and waits for this call to finish. Use this signal to end an
