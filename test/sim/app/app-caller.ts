@@ -1,4 +1,6 @@
 /** The calling side of a generated application, which members and clients share. It records each operation. */
+import { ABANDONED } from '../../../src/base/errors.js'
+import { CHARGED_ABOVE_BYTES } from '../../../src/base/memory-budget.js'
 import { randomInt } from '../../../src/base/random.js'
 import {
   type Client,
@@ -24,8 +26,11 @@ export interface Caller {
 
 type Send = (operation: AppOperation, signal: AbortSignal | undefined) => Promise<'ok' | 'accepted'>
 
+/** Makes the arguments of an abandoned call large enough to be charged to the memory budget. */
+const BALLAST = 'x'.repeat(4 * CHARGED_ABOVE_BYTES)
+
 export function contractOf({ name, kind, window }: Endpoint): Contract<{
-  call: Method<[id: string], string[]>
+  call: Method<[id: string, ballast?: string], string[]>
   download: Stream<[id: string], string>
   upload: Method<[id: string, items: AsyncIterable<string>], string[]>
 }> {
@@ -33,7 +38,7 @@ export function contractOf({ name, kind, window }: Endpoint): Contract<{
     name,
     { version: '1.0.0' },
     {
-      call: method<[id: string], string[]>({ idempotent: kind === 'idempotent call' }),
+      call: method<[id: string, ballast?: string], string[]>({ idempotent: kind === 'idempotent call' }),
       download: stream<[id: string], string>({ window }),
       upload: method<[id: string, items: AsyncIterable<string>], string[]>(),
     },
@@ -64,12 +69,15 @@ export class AppCaller {
       deliveryIds: [],
       deadline: hasDeadline ? clock.now() + step.timeout : undefined,
       mustStayInZone: !isPublish && !step.hasKey && step.zone === 'only',
+      mayBeAbandoned: !isPublish && step.cancelAfterMs !== undefined && history.operations.length % 3 > 0,
     }
     history.operations.push(operation)
     this.#log(`sends ${operation.id}`)
     onMoment('request', this.#caller)
     const cancel = step.cancelAfterMs === undefined ? undefined : new AbortController()
-    if (cancel !== undefined) void clock.sleep(step.cancelAfterMs ?? 0).then(() => cancel.abort())
+    // The gateway and the Nest client abandon a call with this reason.
+    const reason = operation.mayBeAbandoned ? ABANDONED : undefined
+    if (cancel !== undefined) void clock.sleep(step.cancelAfterMs ?? 0).then(() => cancel.abort(reason))
     const answer = (given: Answer): void => {
       if (record.exit?.how === 'crash') return
       operation.answer = given
@@ -103,7 +111,8 @@ export class AppCaller {
     const items: string[] = []
     operation.items = items
     if (kind === 'server stream') for await (const item of service.download(id)) items.push(item)
-    else items.push(...(await (kind === 'client stream' ? service.upload(id, this.#upload(id)) : service.call(id))))
+    else if (kind === 'client stream') items.push(...(await service.upload(id, this.#upload(id))))
+    else items.push(...(await (operation.mayBeAbandoned ? service.call(id, BALLAST) : service.call(id))))
     // Without hedging, a second instance runs the call only after half of the timeout or after the first one has exited.
     const instances = operation.executors.filter(({ exit }) => exit === undefined).length
     if (hedge !== undefined && instances > 1 && this.#caller.clock.now() < failoverAt) count('call hedged')

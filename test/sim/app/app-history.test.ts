@@ -6,6 +6,7 @@ import {
   type AppOperation,
   checkHistory,
   emptyHistory,
+  type HandlerRun,
   type History,
   itemsOf,
   type ProcessRecord,
@@ -61,6 +62,12 @@ function job(runs: AppJobRun[], fields: Partial<AppJob> = {}, others: ProcessRec
   return { ...emptyHistory(), processes: [a, b, ...others], jobs, partitions: [{ from: 0, to: 1_000 }] }
 }
 
+/** A handler on `b` that was abandoned, with a deadline at 40 ms. */
+function abandoned(fields: Partial<HandlerRun>): History {
+  const handler = { id: 'x', process: b, deadline: 40, isAbandoned: true, unlimitedUntil: 10, ...fields }
+  return { ...emptyHistory(), handlerRuns: [handler] }
+}
+
 const frozen = (to: number): ProcessRecord => process('c', { freezes: [{ from: 50, to }] })
 const isolated = process('c', { minorities: [{ from: 20, to: 1_000 }] })
 const bothSides = [run(a, 20), run(b, 90)]
@@ -82,6 +89,9 @@ describe('the checker of the application simulation', () => {
     ['a call that a shutdown left unanswered', unanswered(exited('shutdown')), 'unless its caller was killed'],
     ['a late answer', call({ answeredAt: 130 }), 'by its deadline'],
     ['a late answer long after a freeze', call({ caller: frozen(200), answeredAt: 300 }), 'by its deadline'],
+    ['an abandoned handler that ended late', abandoned({ endedAt: 70 }), 'ended by its deadline'],
+    ['an abandoned handler that never ended', abandoned({}), 'never ended'],
+    ['a cancelled call of an abandoned handler', abandoned({ endedAt: 20, hasCancelledCall: true }), 'not cancelled'],
     ['a repeated item', call({ items: [first, first], answer: { outcome: 'maybe' } }), 'in order and once'],
     ['a stream that ended early without an error', call({ items: [first, second] }), 'delivered all'],
     ['a call that left its zone', call({ mustStayInZone: true }), 'left its zone'],
@@ -97,12 +107,20 @@ describe('the checker of the application simulation', () => {
     expect(checkHistory(history)).toEqual([expect.stringContaining(rule)])
   })
 
+  it('finds an account that has not returned to zero', () => {
+    const problems = checkHistory(emptyHistory(), [{ process: 'a', amounts: { inFlight: 1, overdue: 0 } }])
+    expect(problems).toEqual(['Every account returned to zero, but: a has inFlight: 1'])
+  })
+
   it.each<[string, History]>([
     ['a complete result', call({ items: itemsOf('x') })],
     ['an idempotent call that ran twice', call({ kind: 'idempotent call', executors: [a, b] })],
     ['a call whose caller crashed', unanswered(exited('crash'))],
     ['a late answer right after a freeze', call({ caller: frozen(300), answeredAt: 300 })],
     ['a stream that failed after some items', call({ items: [first], answer: { outcome: 'yes' } })],
+    ['an abandoned handler that ended at its deadline', abandoned({ endedAt: 41 })],
+    ['an abandoned handler that waited for a job', abandoned({ endedAt: 300, unlimitedUntil: 300 })],
+    ['an abandoned handler whose process crashed', abandoned({ process: exited('crash') })],
     ['a dead letter', event({ isDeadLetter: true })],
     ['an event lost with its publisher', event({ caller: exited('crash') })],
     ['an event lost with the node that adopted it', event({ caller: exited('shutdown') }, [exited('crash', true)])],

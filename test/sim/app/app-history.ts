@@ -17,6 +17,8 @@ export interface AppOperation extends Operation {
   /** Undefined for a one-way call, and for a `publish` without `handled`. */
   readonly deadline: number | undefined
   readonly mustStayInZone: boolean
+  /** Whether the caller abandons the call, instead of cancelling it, if no answer has arrived in time. */
+  readonly mayBeAbandoned?: boolean
   answeredAt?: number
   /** The items of the result or stream that the caller has received. Undefined if the operation has no result. */
   items?: string[]
@@ -27,6 +29,25 @@ export interface AppOperation extends Operation {
   /** When a handler first succeeded. */
   handledAt?: number
   isDeadLetter?: boolean
+}
+
+/** One run of a handler whose caller may abandon it. */
+export interface HandlerRun {
+  readonly id: string
+  readonly process: ProcessRecord
+  readonly deadline: number
+  isAbandoned: boolean
+  /** When the handler last finished work that no deadline limits: its own work, a job, an event or a one-way call. */
+  unlimitedUntil: number
+  /** Whether a call without a signal of its own failed with CANCELLED after the handler was abandoned. */
+  hasCancelledCall?: boolean
+  endedAt?: number
+}
+
+/** What a running process holds after all work has ended. Every amount must be 0. */
+export interface Accounts {
+  readonly process: string
+  readonly amounts: Readonly<Record<string, number>>
 }
 
 export interface AppJobRun extends JobRun {
@@ -46,6 +67,7 @@ export interface History {
   readonly processes: ProcessRecord[]
   readonly operations: AppOperation[]
   readonly jobs: AppJob[]
+  readonly handlerRuns: HandlerRun[]
   /** The `fault` events of all nodes. */
   readonly faults: Fault[]
   /** Each partition or one-way cut, until its sides have merged again. */
@@ -58,7 +80,7 @@ export interface History {
 const DEADLINE_SLACK_MS = 26
 
 export function emptyHistory(): History {
-  return { processes: [], operations: [], jobs: [], faults: [], partitions: [], outages: [] }
+  return { processes: [], operations: [], jobs: [], handlerRuns: [], faults: [], partitions: [], outages: [] }
 }
 
 /** The items that every handler returns or streams for this operation. */
@@ -67,7 +89,7 @@ export function itemsOf(id: string): string[] {
 }
 
 /** Returns a sentence for each broken promise. */
-export function checkHistory(history: History): string[] {
+export function checkHistory(history: History, accounts: readonly Accounts[] = []): string[] {
   const { processes, operations, jobs, faults, partitions, outages } = history
   const forbid = (rule: string, isViolation: (operation: AppOperation) => boolean): Check => ({
     rule,
@@ -77,9 +99,16 @@ export function checkHistory(history: History): string[] {
     rule,
     violations: jobs.filter(isViolation).map(describeJob),
   })
+  const forbidAbandoned = (rule: string, isViolation: (run: HandlerRun) => boolean): Check => ({
+    rule,
+    violations: history.handlerRuns.filter((run) => run.isAbandoned && isViolation(run)).map(describeRun),
+  })
   const checks = [
     ...checkOperations(operations, new Set(processes.filter(({ exit }) => exit?.how !== 'crash'))),
     forbid('Every operation answered by its deadline', isLate),
+    forbidAbandoned('Every abandoned handler ended by its deadline', isOverdue),
+    forbidAbandoned('The calls of an abandoned handler were not cancelled', (run) => run.hasCancelledCall === true),
+    { rule: 'Every account returned to zero', violations: accounts.flatMap(describeLeaks) },
     forbid('Items arrived in order and once, and a success delivered all of them', hasWrongItems),
     forbid("No call with zone: 'only' left its zone", ({ mustStayInZone, caller, executors }) => {
       return mustStayInZone && executors.some(({ zone }) => zone !== caller.zone)
@@ -102,12 +131,20 @@ export function checkHistory(history: History): string[] {
   return checks.flatMap(({ rule, violations }) => violations.map((violation) => `${rule}, but: ${violation}`))
 }
 
-/** A frozen caller cannot keep its deadline. */
 function isLate({ caller, deadline, answeredAt }: AppOperation): boolean {
-  if (deadline === undefined || answeredAt === undefined) return false
+  return deadline !== undefined && answeredAt !== undefined && answeredAt > dueAtOf(caller, deadline)
+}
+
+function isOverdue({ process, deadline, unlimitedUntil, endedAt }: HandlerRun): boolean {
+  const never = Number.POSITIVE_INFINITY
+  return Math.min(endedAt ?? never, process.exit?.at ?? never) > dueAtOf(process, Math.max(deadline, unlimitedUntil))
+}
+
+/** A frozen process cannot keep its deadline. */
+function dueAtOf({ freezes }: ProcessRecord, deadline: number): number {
   let dueAt = deadline + DEADLINE_SLACK_MS
-  for (const { from, to } of caller.freezes) if (from <= dueAt) dueAt = Math.max(dueAt, to + DEADLINE_SLACK_MS)
-  return answeredAt > dueAt
+  for (const { from, to } of freezes) if (from <= dueAt) dueAt = Math.max(dueAt, to + DEADLINE_SLACK_MS)
+  return dueAt
 }
 
 function hasWrongItems({ id, items, answer }: AppOperation): boolean {
@@ -157,4 +194,13 @@ function isStartedByMinority({ process, askedAt, startedAt }: AppJobRun): boolea
 
 function describeJob({ id, runs }: AppJob): string {
   return `${id} ran on ${runs.map(({ node, startedAt }) => `${node} at ${Math.round(startedAt)}`).join(' and ')}`
+}
+
+function describeRun({ id, process, deadline, endedAt }: HandlerRun): string {
+  const end = endedAt === undefined ? 'never ended' : `ended at ${Math.round(endedAt)}`
+  return `${id} on ${process.process} had the deadline ${Math.round(deadline)} and ${end}`
+}
+
+function describeLeaks({ process, amounts }: Accounts): string[] {
+  return Object.entries(amounts).flatMap(([name, amount]) => (amount === 0 ? [] : `${process} has ${name}: ${amount}`))
 }

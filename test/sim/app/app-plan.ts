@@ -41,7 +41,7 @@ export interface Step {
   readonly zone: 'only' | 'any' | undefined
   readonly isOneWay: boolean
   readonly isHandled: boolean
-  /** The caller cancels the operation after this time. */
+  /** The caller cancels or abandons the operation after this time. */
   readonly cancelAfterMs: number | undefined
 }
 
@@ -116,4 +116,12 @@ export function generatePlan(random: Random): Plan {
     endpoints,
     traffic: endpoints.map(stepTo),
   }
+}
+
+/** Adds traffic whose callers leave early, to the services that use other endpoints. */
+export function withLeavingClients(plan: Plan): Plan {
+  const leaving = plan.traffic
+    .filter(({ endpoint }) => /call|stream/.test(endpoint.kind) && endpoint.steps.length > 0)
+    .flatMap((step) => [150, 4_000].map((timeout) => ({ ...step, timeout, isOneWay: false, cancelAfterMs: 30 })))
+  return { ...plan, traffic: [...plan.traffic, ...leaving] }
 }

@@ -1,6 +1,10 @@
 /** One process of a generated application. It runs the handlers and the traffic of the plan, and records what they do. */
+import { ABANDONED } from '../../../src/base/errors.js'
+import { budgetOf } from '../../../src/base/memory-budget.js'
 import type { Random } from '../../../src/base/random.js'
+import { EarlyEvents } from '../../../src/events/subscriptions/early-events.js'
 import {
+  type CallContext,
   type Client,
   currentCall,
   type EventDelivery,
@@ -14,9 +18,11 @@ import { cronCoordinator, runOnce } from '../../../src/once/index.js'
 import { AppCaller, type Caller, contractOf } from './app-caller.js'
 import type { Counter, Moment } from './app-counters.js'
 import {
+  type Accounts,
   type AppJob,
   type AppJobRun,
   type AppOperation,
+  type HandlerRun,
   type History,
   itemsOf,
   type ProcessRecord,
@@ -54,6 +60,8 @@ export class AppProcess implements Caller {
   readonly #world: World
   readonly #caller: AppCaller
   readonly #inFlight = new Map<Endpoint, number>()
+  /** The accounts of the memory budget that were ever charged. */
+  readonly #charged = new Set<string | object>()
   #isStopping = false
 
   constructor(world: World, node: ShoalNode, replica: number) {
@@ -67,6 +75,13 @@ export class AppProcess implements Caller {
     this.stub = node.stub.bind(node) as Client['stub']
     this.clock = node.clock
     this.#caller = new AppCaller(world, this)
+    const budget = budgetOf(node)
+    const charge = budget.charge.bind(budget)
+    budget.charge = (account, ...bytes) => {
+      // A node keeps its first events for 30 s, which is longer than many simulations take.
+      if (!(account instanceof EarlyEvents)) this.#charged.add(account)
+      charge(account, ...bytes)
+    }
   }
 
   get isStopping(): boolean {
@@ -124,6 +139,16 @@ export class AppProcess implements Caller {
     const untilNextJob = (): number => JOB_INTERVAL_MS - (clock.now() % JOB_INTERVAL_MS) + CLOCK_SKEW_MS_MAX * random()
     if (plan.hasBacklog) void clock.sleep(1_000 * random()).then(() => this.#fillHeldEvents())
     await Promise.all([repeat(() => 1_400 * random(), sendBurst), repeat(untilNextJob, runJobs)])
+  }
+
+  accounts(): Accounts {
+    const { inFlight, inFlightByService, cancelledRunning, overdue } = this.node.inspect().rpc.handlers
+    const amounts: Record<string, number> = { ...inFlightByService, inFlight, cancelledRunning, overdue }
+    for (const account of this.#charged) {
+      const name = `bytes for ${typeof account === 'string' ? account : account.constructor.name}`
+      amounts[name] ||= budgetOf(this.node).heldBy(account)
+    }
+    return { process: this.record.process, amounts }
   }
 
   async shutDown(drain: number): Promise<void> {
@@ -226,29 +251,65 @@ export class AppProcess implements Caller {
     if (running === endpoint.maxInFlight && running > 1)
       count(isEvent(endpoint) ? 'limit: maxInFlight of a subscriber' : 'limit: maxInFlight of a service')
     this.pending++
+    const run = operation.mayBeAbandoned ? this.#watchRun(id) : undefined
     try {
       const signal = this.#world.random() < 0.5 ? currentCall()?.signal : undefined
-      await this.#work(endpoint, signal)
+      await this.#work(endpoint, signal, run)
       // An event handler that has read its signal, and returns after the abort, has failed.
       if (!(isEvent(endpoint) && signal?.aborted)) operation.handledAt ??= this.node.clock.now()
     } finally {
+      if (run !== undefined) run.endedAt = this.clock.now()
       this.pending--
       this.#inFlight.set(endpoint, (this.#inFlight.get(endpoint) ?? 1) - 1)
       onMoment('reply', this)
     }
   }
 
-  async #work(endpoint: Endpoint, signal: AbortSignal | undefined): Promise<void> {
+  #watchRun(id: string): HandlerRun {
+    const { history, count } = this.#world
+    const call = currentCall() as CallContext
+    const deadline = this.clock.now() + call.remaining()
+    const run: HandlerRun = { id, process: this.record, deadline, isAbandoned: false, unlimitedUntil: 0 }
+    history.handlerRuns.push(run)
+    call.signal.addEventListener('abort', () => {
+      if (call.signal.reason.cause !== ABANDONED || run.endedAt !== undefined) return
+      run.isAbandoned = true
+      this.#log(`is abandoned by the caller of ${id}`)
+      count(`handler abandoned: ${call.caller.node === this.node.name ? 'local' : 'remote'} call`)
+    })
+    return run
+  }
+
+  /** Records how a step of a watched handler has ended. */
+  async #watchStep(run: HandlerRun, step: Step, performed: Promise<void>): Promise<void> {
+    const { count } = this.#world
+    const { kind } = step.endpoint
+    const hasDeadline = kind !== 'job' && !isEvent(step.endpoint) && !(kind === 'call' && step.isOneWay)
+    const isLater = run.isAbandoned
+    const error = await performed.catch((thrown: unknown) => thrown)
+    if (!hasDeadline) run.unlimitedUntil = this.clock.now()
+    if (!hasDeadline || !run.isAbandoned) return
+    if (isLater && error === undefined) count('handler abandoned: a later call succeeded')
+    if (isRpcError(error, 'DEADLINE_EXCEEDED') && this.clock.now() >= run.deadline)
+      count('handler abandoned: a call reached the deadline')
+    if (isRpcError(error, 'CANCELLED') && step.cancelAfterMs === undefined) run.hasCancelledCall = true
+  }
+
+  async #work(endpoint: Endpoint, signal: AbortSignal | undefined, run?: HandlerRun): Promise<void> {
     const { random, count } = this.#world
     await this.node.clock.sleep(endpoint.workMsMax * random(), { signal })
+    if (run !== undefined) run.unlimitedUntil = this.clock.now()
     signal?.throwIfAborted()
-    const perform = (step: Step): Promise<void> =>
-      this.#perform(step).catch((error: unknown) => {
+    const perform = (step: Step): Promise<void> => {
+      const performed = this.#perform(step)
+      if (run !== undefined) void this.#watchStep(run, step, performed)
+      return performed.catch((error: unknown) => {
         const { kind } = step.endpoint
         const isBacklog = isEvent(step.endpoint) && isRpcError(error, 'OVERLOADED')
         count(isBacklog ? 'escaped: OVERLOADED of publish' : `escaped: error of ${kind}`)
         throw error
       })
+    }
     if (endpoint.hasParallelSteps) await Promise.all(endpoint.steps.map(perform))
     else for (const step of endpoint.steps) await perform(step)
     this.#assertRunning()

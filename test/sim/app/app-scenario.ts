@@ -31,7 +31,7 @@ import {
 } from './app-counters.js'
 import { type AppOperation, checkHistory, emptyHistory } from './app-history.js'
 import { simulateOracle } from './app-oracle-scenario.js'
-import { type EndpointKind, generatePlan, type Plan, pick } from './app-plan.js'
+import { type EndpointKind, generatePlan, type Plan, pick, withLeavingClients } from './app-plan.js'
 import { AppProcess, type World } from './app-process.js'
 import { stopWatchingAttempts } from './app-rollout-attempts.js'
 import { RolloutCaller } from './app-rollout-caller.js'
@@ -68,7 +68,8 @@ export interface AppOptions {
 export async function simulateApp(seed: number, options: AppOptions = {}): Promise<AppFindings> {
   const { log = () => {}, hasRollout = true, hasOracle = true, hasBursts = false } = options
   const random = seededRandom(seed)
-  const plan = { ...generatePlan(random), hasBursts }
+  const generated = { ...generatePlan(random), hasBursts }
+  const plan = seed % 4 === 1 ? withLeavingClients(generated) : generated
   await using net = createTestNetwork({ seed, latencyMs: plan.latencyMs, jitterMs: plan.latencyMs * random() })
   using links = hasBursts ? limitBandwidth(net, 500 + randomInt(random, 1_500)) : undefined
   const rolloutPlan = generateRolloutPlan(seededRandom(~seed), plan.zones.length)
@@ -148,12 +149,17 @@ class Simulation {
     await net.settled({ timeout: 120_000 })
     log('the cluster has converged')
     await this.#finishWork()
+    const check = (): string[] =>
+      checkHistory(
+        history,
+        [...this.#running].map((process) => process.accounts()),
+      )
     // The arbiters may need several seconds to report a lost run.
-    for (let second = 0; second < 15 && checkHistory(history).length > 0; second++) await net.sleep(1_000)
+    for (let second = 0; second < 15 && check().length > 0; second++) await net.sleep(1_000)
     for (const process of this.#running) this.#countStats(process)
     for (const operation of history.operations) for (const counter of countersOf(operation)) this.counts[counter]++
     this.counts['job repeated'] = history.jobs.filter(({ runs }) => runs.length > 1).length
-    return [...checkHistory(history), ...(this.#isBusy() ? ['Work is still pending long after the last fault'] : [])]
+    return [...check(), ...(this.#isBusy() ? ['Work is still pending long after the last fault'] : [])]
   }
 
   /** Returns the problems. */
