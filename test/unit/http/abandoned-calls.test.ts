@@ -32,6 +32,10 @@ const Ledger = defineService('ledger', VERSION, { book: method() })
 
 const call = (): CallContext => currentCall() as CallContext
 
+async function readAll(items: AsyncIterable<unknown>): Promise<void> {
+  for await (const _item of items);
+}
+
 describe.each(['local', 'remote'])('with a %s provider', (place) => {
   let net: TestNetwork
   let web: ShoalNode
@@ -72,7 +76,7 @@ describe.each(['local', 'remote'])('with a %s provider', (place) => {
       claim: run,
       read: run,
       async upload(_input: unknown, bytes: AsyncIterable<Uint8Array>) {
-        await Array.fromAsync(bytes)
+        await readAll(bytes)
         await run()
       },
       async *answer() {
@@ -247,7 +251,7 @@ describe.each(['local', 'remote'])('with a %s provider', (place) => {
   })
 
   it('an upload, which has no deadline, loses its slot and its nested feed after 40 s', async () => {
-    await provide(() => Array.fromAsync(host.stub(Back).follow()))
+    await provide(() => readAll(host.stub(Back).follow()))
     await leave('POST /upload')
     await net.advance(39_000)
     expect([log, handlerStats().inFlight]).toEqual([[], 1])
