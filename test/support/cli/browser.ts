@@ -22,9 +22,9 @@ export class Browser {
   #nextId = 1
   #session: string | undefined
 
-  private constructor(profile: string) {
+  private constructor(profile: string, flags: readonly string[]) {
     this.#profile = profile
-    const args = [...OPTIONS, `--user-data-dir=${profile}`, '--remote-debugging-pipe', 'about:blank']
+    const args = [...OPTIONS, ...flags, `--user-data-dir=${profile}`, '--remote-debugging-pipe', 'about:blank']
     this.#process = spawn('chromium', args, { stdio: ['ignore', 'ignore', 'ignore', 'pipe', 'pipe'] })
     let rest = ''
     const replies = this.#process.stdio[4] as Readable
@@ -43,8 +43,9 @@ export class Browser {
     return isMissing
   }
 
-  static async open(url: string): Promise<Browser> {
-    const browser = new Browser(await mkdtemp(join(tmpdir(), 'shoal-browser-')))
+  /** `flags` are further arguments for Chromium. */
+  static async open(url: string, flags: readonly string[] = []): Promise<Browser> {
+    const browser = new Browser(await mkdtemp(join(tmpdir(), 'shoal-browser-')), flags)
     const { targetId } = await browser.send('Target.createTarget', { url })
     const { sessionId } = await browser.send('Target.attachToTarget', { targetId, flatten: true })
     browser.#session = String(sessionId)
