@@ -1,6 +1,7 @@
 /** Adapts the gateway to servers that use the Fetch API, such as Hono and Next.js. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
+import { unpooled } from '../../base/owned-bytes.js'
 import { bodyLost } from '../input/body-bytes.js'
 import type { Reply } from '../responses/replies.js'
 import type { Inbound, RequestHandler } from './inbound.js'
@@ -82,7 +83,8 @@ export function responseOf(reply: Reply | Response, { method }: Request, env?: N
       throw error
     })
     if (step.done) controller.close()
-    else controller.enqueue(typeof step.value === 'string' ? Buffer.from(step.value) : step.value)
+    // A server keeps the latest chunk for as long as the stream is idle.
+    else controller.enqueue(typeof step.value === 'string' ? unpooled(Buffer.from(step.value)) : step.value)
   }
   const start = (controller: ReadableStreamDefaultController): void =>
     expired?.addEventListener('abort', () => {

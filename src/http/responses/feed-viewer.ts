@@ -1,4 +1,5 @@
 /** The response to one request for a shared feed. A slow viewer queues no items, and delays no other viewer. */
+import { unpooled } from '../../base/owned-bytes.js'
 import type { Inbound } from '../adapters/inbound.js'
 import { eventFormat, isEventSource } from './event-source.js'
 import type { LastStep } from './open-stream.js'
@@ -58,8 +59,8 @@ export class FeedViewer {
       const item = this.#unsentItem()
       if (item !== undefined) {
         this.#sent = item
-        // Middleware and the reader of a web stream may change a chunk, so they get a copy.
-        yield this.tryWrite === undefined ? Buffer.from(item) : item
+        // Middleware and the reader of a web stream may change a chunk, so they get a copy. They keep it until the next one.
+        yield this.tryWrite === undefined ? unpooled(Buffer.from(item)) : item
       } else if (feed.last !== undefined) return yield* this.#lastChunk(feed.last)
       else if (feed.isEvents) yield ':\n\n'
       if (this.#unsentItem() !== undefined || this.#feed.last !== undefined || this.#isCancelled) continue
