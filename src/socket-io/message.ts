@@ -5,6 +5,7 @@
  */
 import { isAnyArrayBuffer, isDate } from 'node:util/types'
 import { ShoalError } from '../base/errors.js'
+import { unpooled } from '../base/owned-bytes.js'
 
 const KINDS = ['emit', 'join', 'leave', 'disconnect', 'fetch', 'serverEmit'] as const
 
@@ -85,7 +86,7 @@ function fieldsWithTags(fields: Record<string, unknown>, ancestors: object[]): o
 function reviveTagged(_key: string, value: unknown): unknown {
   if (typeof value !== 'string' || !value.startsWith(TAG_PREFIX)) return value
   const text = value.slice(2)
-  if (value[1] === 'b') return Buffer.from(text, 'base64')
+  if (value[1] === 'b') return unpooled(Buffer.from(text, 'base64')) // Recovery keeps it for minutes.
   if (value[1] === 'd') return new Date(Number(text))
   if (value[1] === 'n') return BigInt(text)
   return value[1] === 's' ? text : undefined
