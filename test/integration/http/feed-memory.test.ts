@@ -1,5 +1,6 @@
 /** The memory that a quiet feed keeps. */
 import type { Socket } from 'node:net'
+import { Readable } from 'node:stream'
 import { afterEach, expect, it, vi } from 'vitest'
 import { createGateway } from '../../../src/http/index.js'
 import { defineService, stream } from '../../../src/index.js'
@@ -23,7 +24,7 @@ it("a feed keeps neither its latest item nor that item's HTTP chunk in a block o
   const { listener } = createGateway(node, [Feeds])
   const write = vi.fn<Socket['write']>()
   const url = await servers.listen((request, response) => {
-    request.socket.write = write.mockImplementation(request.socket.write)
+    request.socket.write = write.mockImplementation(request.socket.write) as Socket['write']
     listener(request, response)
   })
   const viewer = collect((await fetch(`${url}/1`)).body)
@@ -51,6 +52,6 @@ it.each([true, false])('the chunk that a Fetch API server keeps has its own memo
     },
   })
   const { body } = await createGateway(node, [Boards]).fetch(new Request('http://shop.test/'))
-  const chunks = await Array.fromAsync(body!)
+  const chunks: Buffer[] = await Readable.from(body!).toArray()
   expect(chunks.map((chunk) => [String(chunk), chunk.buffer.byteLength])).toEqual([['1\n', 2]])
 })

@@ -1,6 +1,7 @@
 /** A gateway with POST routes that record their calls, mounted in each web server that the manual shows. */
 import type { RequestListener } from 'node:http'
 import { createRequire } from 'node:module'
+import { buffer } from 'node:stream/consumers'
 import fastifyCors from '@fastify/cors'
 import { getRequestListener } from '@hono/node-server'
 import Fastify, { type FastifyInstance } from 'fastify'
@@ -34,7 +35,7 @@ export async function provideBank(node: ShoalNode): Promise<{ gateway: Gateway; 
     },
     transfer: ({ to }) => void calls.push(to),
     async attach({ to }, bytes) {
-      await Array.fromAsync(bytes)
+      await buffer(bytes)
       calls.push(to)
     },
   })
