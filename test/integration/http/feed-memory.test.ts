@@ -42,16 +42,19 @@ it("a feed keeps neither its latest item nor that item's HTTP chunk in a block o
   ])
 })
 
-it.each([true, false])('the chunk that a Fetch API server keeps has its own memory, with shared: %s', async (shared) => {
-  const watch = stream({ http: { route: 'GET /', shared }, timeout: Number.POSITIVE_INFINITY })
-  const Boards = defineService('boards', { version: '1.0.0' }, { watch })
-  const node = await nodes.start('gateway')
-  await node.provide(Boards, {
-    async *watch() {
-      yield 1
-    },
-  })
-  const { body } = await createGateway(node, [Boards]).fetch(new Request('http://shop.test/'))
-  const chunks: Buffer[] = await Readable.from(body!).toArray()
-  expect(chunks.map((chunk) => [String(chunk), chunk.buffer.byteLength])).toEqual([['1\n', 2]])
-})
+it.each([true, false])(
+  'the chunk that a Fetch API server keeps has its own memory, with shared: %s',
+  async (shared) => {
+    const watch = stream({ http: { route: 'GET /', shared }, timeout: Number.POSITIVE_INFINITY })
+    const Boards = defineService('boards', { version: '1.0.0' }, { watch })
+    const node = await nodes.start('gateway')
+    await node.provide(Boards, {
+      async *watch() {
+        yield 1
+      },
+    })
+    const { body } = await createGateway(node, [Boards]).fetch(new Request('http://shop.test/'))
+    const chunks: Buffer[] = await Readable.from(body!).toArray()
+    expect(chunks.map((chunk) => [String(chunk), chunk.buffer.byteLength])).toEqual([['1\n', 2]])
+  },
+)
