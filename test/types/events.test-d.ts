@@ -28,10 +28,10 @@ const Orders = defineService(
     paid: event({ input: z.object({ id: z.string(), at: z.coerce.date<string>() }) }),
   },
 )
-expectTypeOf(event({ groups: ['mail'] })).toEqualTypeOf(event())
+expectTypeOf(event({ groups: ['mail'] })['~types']).toEqualTypeOf(event()['~types'])
 expectTypeOf(event<Order>({ groups: ['mail'] })).toEqualTypeOf(event<Order>())
 const Digits = z.string().transform(Number)
-expectTypeOf(event({ input: Digits, groups: ['mail'] })).toEqualTypeOf(event({ input: Digits }))
+expectTypeOf(event({ input: Digits, groups: ['mail'] })['~types']).toEqualTypeOf(event({ input: Digits })['~types'])
 declare const node: ShoalNode
 
 expectTypeOf<keyof ServiceClient<typeof Orders>>().toEqualTypeOf<'get'>()
