@@ -57,6 +57,7 @@ const Seats = defineService('seats', info, {
   opened: event({ input }),
 })
 defineService('seats', { version: '1.0.0' }, { misspelt })
+for (const define of [method, stream]) define({ timeout: 1 })
 expectTypeOf(Seats).toExtend<Contract>()
 expectTypeOf(Seats.methods.book).toExtend<Method<[{ id: string }], void>>()
 expectTypeOf(Seats.events.booked).toExtend<ContractEvent<{ id: string }>>()
