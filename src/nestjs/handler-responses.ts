@@ -34,6 +34,11 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
     return this
   }
 
+  /** Resolves at the first notification of an Observable, or is `undefined` if there is one. Call it before `next`. */
+  first(): Promise<void> | undefined {
+    return this.#emitted.length > 0 ? undefined : new Promise((resolve) => (this.#wake = resolve))
+  }
+
   /** Rejects with the error that Nest's exception filters have produced. */
   async next(): Promise<IteratorResult<unknown>> {
     try {

@@ -15,6 +15,7 @@ import {
   type Method,
   type MethodOptions,
   method,
+  type NodeClock,
   type ProvideOptions,
   type Registration,
   type Stream,
@@ -23,6 +24,7 @@ import {
   stream,
 } from '../index.js'
 import { packException } from './exception-fields.js'
+import { untilFirstResponse } from './first-response.js'
 import { HandlerResponses } from './handler-responses.js'
 import { internalError } from './nest-failure.js'
 import { NodeHandle, type NodeSource, type ShoalEvents } from './node-handle.js'
@@ -115,6 +117,8 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
   readonly #subscriptions: Subscription[] = []
   /** The latest start or stop, which `close` waits for. */
   #transition: Promise<void> = Promise.resolve()
+  /** Set before the first handler runs. It is kept, because a handler can outlast the release of the node. */
+  #clock: NodeClock | undefined
 
   constructor(options: ShoalServerOptions) {
     super()
@@ -167,6 +171,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
   async #start(): Promise<void> {
     try {
       const node = await this.#handle.acquire()
+      this.#clock = node.clock
       const { provide, service = DEFAULT_SERVICE } = this.#options
       const subscribers = subscribersOf(this.#events)
       for (const [name, { methods, handlers }] of this.#buildServices()) {
@@ -252,7 +257,12 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
       const work = async (): Promise<void> => {
         // The promise rejects only if an exception filter has thrown.
         const result: unknown = await run(data, context).catch(internalError)
-        resolve(new HandlerResponses(result, replace, () => this.onProcessingEndHook?.(this.transportId, context)))
+        const responses = new HandlerResponses(result, replace, () =>
+          this.onProcessingEndHook?.(this.transportId, context),
+        )
+        const first = responses.first()
+        if (first !== undefined) await untilFirstResponse(first, call, this.#clock as NodeClock)
+        resolve(responses)
       }
       Promise.resolve(begin(this.transportId, context, work)).catch(reject)
     })

@@ -1,6 +1,6 @@
 /** What happens to a handler when its Nest subscriber leaves, in virtual time. */
 import { setImmediate } from 'node:timers/promises'
-import { firstValueFrom, TimeoutError, timeout, VirtualTimeScheduler } from 'rxjs'
+import { defer, firstValueFrom, Subject, switchMap, TimeoutError, timeout, VirtualTimeScheduler } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { type CallContext, currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.js'
 import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.js'
@@ -23,6 +23,7 @@ describe.each(['local', 'remote'])('with a %s provider', (place) => {
     const [web, back] = [await net.node(), await net.node()]
     host = place === 'local' ? web : await net.node()
     client = new ShoalClient({ node: web })
+    await client.connect()
     log = []
     await back.provide(Back, {
       async step(name) {
@@ -64,6 +65,34 @@ describe.each(['local', 'remote'])('with a %s provider', (place) => {
     await timeOut()
     expect(log).toEqual(FINISHED)
     expect(host.inspect().rpc.handlers).toMatchObject({ inFlight: 0, cancelledRunning: 0 })
+  })
+
+  it('an Observable runs until its first value', async () => {
+    const inner = new ShoalClient({ node: host })
+    await serve(() => inner.send('back.step', 'charge').pipe(switchMap(() => inner.send('back.step', 'seat'))))
+    await timeOut()
+    expect(log).toEqual(['charge done', 'seat done'])
+    expect(host.inspect().rpc.handlers.inFlight).toBe(0)
+  })
+
+  it('a handler that is wrapped in an Observable, as by an interceptor, keeps the headers of its call', async () => {
+    client = new ShoalClient({ node: client.unwrap<ShoalNode>(), call: { headers: { tenant: 'acme' } } })
+    await serve(() => defer(() => checkout().then(() => log.push(`${currentCall()?.headers['tenant']}`))))
+    await timeOut()
+    expect(log).toEqual([...FINISHED, 'acme'])
+  })
+
+  it.each([
+    ['at its deadline', 5_000, true],
+    ['at once if it has no deadline', Number.POSITIVE_INFINITY, false],
+  ])('a quiet Observable is unsubscribed %s', async (_when, timeoutMs, isKept) => {
+    client = new ShoalClient({ node: client.unwrap<ShoalNode>(), call: { timeout: timeoutMs } })
+    const feed = new Subject()
+    await serve(() => feed)
+    await timeOut()
+    expect(feed.observed).toBe(isKept)
+    await net.advance(3_000)
+    expect([feed.observed, host.inspect().rpc.handlers.inFlight]).toEqual([false, 0])
   })
 
   it('the calls of an ordinary method continue too', async () => {
