@@ -12,7 +12,11 @@ export const routeFormsRule: Rule = mustBe(`'raw', ${FORMS}`, (value) => value =
 function isFormsOption(value: unknown): boolean {
   if (typeof value === 'boolean') return true
   const { origins, ...others } = Object(value) as { origins?: unknown }
-  const isOrigin = (text: string): boolean =>
-    text === '*' || (!text.includes('*') && URL.canParse(text) && new URL(text).origin === text)
   return Array.isArray(origins) && origins.every((one) => isOrigin(String(one))) && Object.keys(others).length === 0
+}
+
+/** `URL.origin` is `null` for the scheme of an app, such as `capacitor:`, although its web view sends that origin. */
+function isOrigin(text: string): boolean {
+  const url = text.includes('*') ? null : URL.parse(text)
+  return text === '*' || (url !== null && `${url.protocol}//${url.host}` === text)
 }

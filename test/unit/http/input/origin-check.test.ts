@@ -100,3 +100,10 @@ it('a refusal names the remedy that fits the request', async () => {
   )
   expect(await detailOf({ origin: 'null' })).toContain('referrer policy strict-origin')
 })
+
+it('serves the listed origin of an app that has its own scheme', async () => {
+  const origin = 'capacitor://localhost'
+  const { post } = await bodyGateway(method({ http: { route: 'POST /', forms: { origins: [origin] } }, input }))
+  expect((await post(NOTHING, { ...OTHER, origin })).status).toBe(204)
+  expect(await post(NOTHING, OTHER)).toMatchObject({ status: 403 })
+})
