@@ -224,3 +224,9 @@ it('keeps the lists in use if new lists are from an unknown CA, but lets their o
   expect(security.crl).toBe(crl)
   expect(() => security.setOptions({ ...thirdOfSuccessor, ca: successor.ca, crl })).not.toThrow()
 })
+
+it('accepts a private key beside its public key', async () => {
+  const { createPublicKey } = await import('node:crypto')
+  const key = own.key + createPublicKey(own.key).export({ type: 'spki', format: 'pem' })
+  expect(refusal({ key })).toBe('accepted')
+})
