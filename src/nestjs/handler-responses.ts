@@ -34,7 +34,7 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
     return this
   }
 
-  /** Resolves at the first notification of an Observable, or is `undefined` if there is one. Call it before `next`. */
+  /** Resolves when an Observable responds or ends, or is `undefined` if it has done so. Call it before `next`. */
   first(): Promise<void> | undefined {
     return this.#emitted.length > 0 ? undefined : new Promise((resolve) => (this.#wake = resolve))
   }
@@ -69,6 +69,7 @@ export class HandlerResponses implements AsyncIterableIterator<unknown> {
     this.#emitted = []
     this.#readCount = 0
     this.#subscription = responses.pipe(materialize()).subscribe((notification) => {
+      if (notification.kind === 'N' && notification.value === undefined) return
       this.#emitted.push(notification)
       this.#wake()
     })

@@ -1,13 +1,26 @@
 /** What happens to a handler when its Nest subscriber leaves, in virtual time. */
 import { setImmediate } from 'node:timers/promises'
-import { defer, firstValueFrom, Subject, switchMap, TimeoutError, timeout, VirtualTimeScheduler } from 'rxjs'
+import {
+  concat,
+  defer,
+  firstValueFrom,
+  from,
+  Subject,
+  switchMap,
+  TimeoutError,
+  timeout,
+  VirtualTimeScheduler,
+} from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { type CallContext, currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.js'
 import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 const VERSION = { version: '1.0.0' }
-const Back = defineService('back', VERSION, { step: method<[name: string], string>() })
+const Back = defineService('back', VERSION, {
+  step: method<[name: string], string>(),
+  follow: stream<[], never>({ timeout: Number.POSITIVE_INFINITY }),
+})
 
 const call = (): CallContext => currentCall() as CallContext
 
@@ -30,6 +43,10 @@ describe.each(['local', 'remote'])('with a %s provider', (place) => {
         const hasSlept = await back.clock.sleep(500, { signal: call().signal })
         log.push(`${name} ${hasSlept ? 'done' : 'cancelled'}`)
         return name
+      },
+      async *follow() {
+        await back.clock.sleep(3_600_000, { signal: call().signal })
+        log.push('feed closed')
       },
     })
   })
@@ -73,6 +90,23 @@ describe.each(['local', 'remote'])('with a %s provider', (place) => {
     await timeOut()
     expect(log).toEqual(['charge done', 'seat done'])
     expect(host.inspect().rpc.handlers.inFlight).toBe(0)
+  })
+
+  it('an Observable whose steps emit undefined runs to its end', async () => {
+    const step = (name: string) => defer(async () => void (await host.stub(Back).step(name)))
+    await serve(() => concat(step('charge'), step('seat'), step('mail')))
+    await timeOut()
+    expect(log).toEqual(['charge done', 'seat done', 'mail done'])
+  })
+
+  it.each<[string, () => unknown, string[]]>([
+    ['closes the feed that it relays', () => from(host.stub(Back).follow()), ['feed closed']],
+    ['makes no later call, which would lack its headers', () => defer(checkout), ['charge cancelled']],
+  ])('an Observable without a deadline %s', async (_what, handler, expected) => {
+    client = new ShoalClient({ node: client.unwrap<ShoalNode>(), call: { timeout: Number.POSITIVE_INFINITY } })
+    await serve(handler)
+    await timeOut()
+    expect(log).toEqual(expected)
   })
 
   it('a handler that is wrapped in an Observable, as by an interceptor, keeps the headers of its call', async () => {
