@@ -37,7 +37,7 @@ import {
   streamMethodOf,
   targetOf,
 } from './pattern.js'
-import { unchanged } from './plain-data.js'
+import { plainCollections, unchanged } from './plain-data.js'
 import { ShoalContext } from './shoal-context.js'
 
 /** Options of {@link ShoalServer}. */
@@ -183,7 +183,9 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
       // One announcement covers all subscriptions. After a failure, `#stop` must know every one that has succeeded.
       const subscribing = subscribers.map(async ({ route, runs, options }) => {
         const handleEvent: DeliveryHandler = async (data, name, delivery) => {
-          const running = runs.map((run) => this.#collectResponses(run, data, name, delivery))
+          // A handler must not see what another one has changed, so all copies are made before the first handler runs.
+          const copies = runs.map((_run, at) => (at === 0 ? data : plainCollections(data)))
+          const running = runs.map((run, at) => this.#collectResponses(run, copies[at], name, delivery))
           // A failure must not end the delivery while another handler is running.
           await Promise.allSettled(running)
           return (await Promise.all(running)).flat()
@@ -216,7 +218,8 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
       handlers[all] = (data, requestedPattern = route, canUnpack = false) => {
         const others = isEvent ? this.#events.filter((one) => one.route === route && one.run !== run) : []
         // Nest has logged their errors.
-        for (const other of others) this.#collectResponses(other.run, data, String(requestedPattern)).catch(() => {})
+        for (const other of others)
+          this.#collectResponses(other.run, plainCollections(data), String(requestedPattern)).catch(() => {})
         return this.#runHandler(run, data, String(requestedPattern), undefined, canUnpack === true)
       }
       if (isEvent) continue // an event handler receives `emit` through its subscription

@@ -132,6 +132,13 @@ describe('two handlers on one node', () => {
     expect(second.notes).toEqual(['gift'])
   })
 
+  it('get their own instance of a registered class that freezes only itself', async () => {
+    await start(withTypes((items) => Object.freeze(new Basket(items))))
+    const [first, second] = await publishToTwo({ basket: new Basket(['tea']) })
+    first.basket.toJSON().pop()
+    expect(second.basket.toJSON()).toEqual(['tea'])
+  })
+
   it('get copies with the cycles of a custom codec', async () => {
     await start({ rpc: { codec: { name: 'v8', encode: serialize, decode: deserialize } } })
     const order = { notes: ['gift'], self: {} }

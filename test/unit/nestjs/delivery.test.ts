@@ -233,3 +233,12 @@ describe('an exception inside a response', () => {
     expect([value instanceof Error, Object.keys(value as object)]).toEqual([true, []])
   })
 })
+
+it.each(['emit', 'send'] as const)('two handlers of one group each get their own data from %s', async (how) => {
+  const seen: unknown[] = []
+  const handle = (data: { items: string[] }) => seen.push(data.items.pop())
+  await serve({ handle, extras: { group: 'shop' } }, { handle, extras: { group: 'shop' } })
+  await net.run(lastValueFrom(remote[how]('orders.placed', { items: ['tea'] })))
+  await net.advance(1_000)
+  expect(seen).toEqual(['tea', 'tea'])
+})
