@@ -71,6 +71,8 @@ describe('CORS headers', () => {
     { allowed: 'https://admin.test', credentials: 'true', sent: { cookie: 'session=1' }, status: 403 },
     { allowed: '*', credentials: 'true', sent: { cookie: 'session=1' }, status: 403 },
     { allowed: '*', credentials: 'true', sent: { authorization: 'Basic YTpi' }, status: 403 },
+    { allowed: '*', credentials: 'false', sent: { authorization: 'Token 1' }, status: 204 },
+    { allowed: '*', credentials: 'false', sent: { authorization: 'Token 1', cookie: 'session=1' }, status: 403 },
     { allowed: APP, credentials: 'false', sent: { cookie: 'session=1' }, status: 403 },
   ])(
     'for $allowed with the credentials $credentials give $status to $sent',
