@@ -28,10 +28,10 @@ const route = 'POST /seats'
 defineService('seats', info, { book: method({ input, http: { route, errors: { FUL: 409 } } }) })
 // @ts-expect-error a character is added, beside a correct code
 defineService('seats', info, { book: method({ input, http: { route, errors: { STEP_1: 400, FULLL: 409 } } }) })
-// @ts-expect-error a character is changed, on an upload
-defineService('seats', info, { book: method({ input, upload: true, http: { route, errors: { FILL: 409 } } }) })
-// @ts-expect-error two characters are swapped, on a method without schemas
-defineService('seats', info, { book: method({ http: { route, errors: { FLUL: 409 } } }) })
+// @ts-expect-error on an upload
+defineService('seats', info, { book: method({ input, upload: true, http: { route, errors: { FUL: 409 } } }) })
+// @ts-expect-error on a method without schemas
+defineService('seats', info, { book: method({ http: { route, errors: { FUL: 409 } } }) })
 // @ts-expect-error the case differs, on a stream
 defineService('seats', info, { book: stream({ input, http: { route, errors: { Full: 409 } } }) })
 // @ts-expect-error on a stream without schemas
@@ -42,7 +42,7 @@ const misspelt = method({ input, key: ({ id }) => id, http: { route, errors: { F
 // @ts-expect-error beside other entries, whose codes are any strings
 defineService('seats', info, { misspelt, count: method<[], number>(), freed: event() })
 // @ts-expect-error the items have no such field
-defineService('seats', info, { watch: stream({ output, http: { route, eventId: 'sequense' } }) })
+defineService('seats', info, { watch: stream({ output, http: { route, eventId: 'sequenc' } }) })
 
 const anyRoute: HttpOptions = { route, errors: { FUL: 409 } }
 const Seats = defineService('seats', info, {
@@ -85,6 +85,23 @@ void node.publish(text ? booked : opened, seat, { handled: ['mailer'] })
 void node.subscribe(booked, ({ id }) => id, { group: 'mailer' })
 void node.subscribe(booked, ({ id }) => id, { group: 'audit' })
 void node.subscribe(Seats, { booked: ({ id }) => id }, { group: 'billing' })
+
+declare enum Group {
+  Europe = 'billing-eu',
+}
+const { paid, refunded } = defineService('orders', info, {
+  paid: event({ input, groups: [Group.Europe, 'shard-a'] }),
+  refunded: event({ input, groups: ['ledger'] }),
+}).events
+void node.publish(paid, seat, { handled: ['billing-eu', Group.Europe, 'billing-us', 'shard-b'] })
+// The groups of an event do not decide what it is assignable to.
+const sameData = [paid]
+sameData.push(refunded)
+void new Map([
+  ['paid', paid],
+  ['refunded', refunded],
+])
+void paid.groups?.includes(text)
 
 export function defineGeneric<Table extends Contract['methods'], Errors extends Record<string, z.ZodType>>(
   methods: Table,

@@ -3,22 +3,27 @@
  * unlisted name is refused only if it nearly equals a listed one. A name of the type `string` is never refused.
  */
 import type { CallErrorCode } from '../../base/errors.js'
+import type { ContractEvent } from './contract.js'
 
 /** The text itself, and the text without any one of its characters. Digits stay, because they tell names apart. */
 type Shortened<Text, Head extends string = '', Found = never> = Text extends `${infer First}${infer Rest}`
   ? Shortened<Rest, `${Head}${First}`, First extends `${number}` ? Found : Found | `${Head}${Rest}`>
   : Found | Head
 
-/** The variants that two names share if they differ in case, or by one missing, added, changed or moved character. */
-type Variants<Name extends string> = Shortened<Lowercase<Name>>
-
-/** Only the literal types among `Names`. */
-type Literals<Names> = Names extends string ? (Record<never, never> extends Record<Names, 1> ? never : Names) : never
-
-type Misspelling<Name extends string, Listed extends string> = Listed extends unknown
-  ? [Variants<Name> & Variants<Listed>] extends [never]
+/** Only the literal types among `Names`. A member of an enum becomes its value. */
+type Literals<Names> = Names extends string
+  ? Record<never, never> extends Record<Names, 1>
     ? never
-    : `'${Name}' is not in the contract; did you mean '${Listed}'? If not, list it there too`
+    : `${Names}`
+  : never
+
+/** Refuses another case, and a missing or added character. A changed character is ordinary, as in `shard-a` and `shard-b`. */
+type Misspelling<Name extends string, Listed extends string> = Listed extends unknown
+  ? [(Lowercase<Name> & Shortened<Lowercase<Listed>>) | (Lowercase<Listed> & Shortened<Lowercase<Name>>)] extends [
+      never,
+    ]
+    ? never
+    : `'${Name}' is not in the contract; did you mean '${Listed}'? If not, give the name the type string`
   : never
 
 /** A message for each of `Names` that nearly equals one of `Listed`, or `never`. */
@@ -62,4 +67,4 @@ export type SpeltGroups<Options, Key extends string, Listed> = RefusedWith<Missp
 
 /** The consumer groups that the events of a contract list. */
 export type ListedGroups<C extends { events: object }> = GroupsOf<C['events'][keyof C['events']]>
-type GroupsOf<Event> = Event extends { groups?: readonly (infer Group)[] } ? Literals<Group> : never
+type GroupsOf<Event> = Event extends ContractEvent<unknown, unknown, infer Group> ? Literals<Group> : never
