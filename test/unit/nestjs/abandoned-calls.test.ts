@@ -44,6 +44,7 @@ describe.each(['local', 'remote'])('with a %s provider', (place) => {
         log.push(`${name} ${hasSlept ? 'done' : 'cancelled'}`)
         return name
       },
+      // biome-ignore lint/correctness/useYield: the feed is quiet
       async *follow() {
         await back.clock.sleep(3_600_000, { signal: call().signal })
         log.push('feed closed')
