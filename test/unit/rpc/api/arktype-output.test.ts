@@ -88,6 +88,51 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
   expect([result, item]).toEqual([expected, expected])
 })
 
+const Account = type({ card: type('string').pipe((card) => `*${card.slice(-2)}`), role: 'string = "user"' })
+const account = { card: '*34', role: 'user' }
+const modelOf = (toJSON: (fields: Record<string, unknown>) => object, fields: object = { card: '1234' }): object =>
+  Object.assign(
+    Object.create({
+      toJSON() {
+        return { ...toJSON({ ...this }), secret: 'hash' }
+      },
+    }),
+    fields,
+  )
+const copied = modelOf((fields) => fields)
+
+class PrivateAccount {
+  #card = '1234'
+  get card(): string {
+    return this.#card
+  }
+  toJSON(): object {
+    return { card: this.#card, secret: 'hash' }
+  }
+}
+
+it.each<[string, StandardSchemaV1, unknown, unknown]>([
+  ['copies its fields', Account, copied, account],
+  ['reads private fields', Account, new PrivateAccount(), account],
+  ['is nested', type({ all: Account.array() }), { all: [copied] }, { all: [account] }],
+  [
+    'converts the models inside',
+    type({ all: Account.array() }),
+    modelOf((fields) => JSON.parse(JSON.stringify(fields)), { all: [copied] }),
+    { all: [account] },
+  ],
+  ['hides the converted field', Account, modelOf(({ card, ...rest }) => rest), { role: 'user' }],
+  [
+    'masks the converted field',
+    Account,
+    modelOf(({ card }) => ({ card: `${String(card).slice(0, -1)}#` })),
+    { card: '*3#', role: 'user' },
+  ],
+])('morphs and defaults apply to a model whose toJSON %s', async (_name, schema, value, expected) => {
+  const { result, item } = await received(schema, value)
+  expect([result, item]).toEqual([expected, expected])
+})
+
 it.each<[string, StandardSchemaV1, unknown]>([
   ['an instance in a union', Id.or('Map'), new Map([['a', row]])],
   ['a key with a constraint beside a declared field', type({ id: 'number', '[string > 3]': 'string' }), row],
