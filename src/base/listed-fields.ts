@@ -7,6 +7,8 @@ import { tryOrUndefined } from './errors.js'
 import { isSameValue } from './plain-value.js'
 import { runSchemaSync, type Schema } from './run-schema.js'
 import { runSchemaBounded } from './schema-sample.js'
+import { runOnSentForm } from './sent-form.js'
+import { dataOf } from './to-json.js'
 
 export type DataSchema = Schema<{ readonly value?: unknown; readonly issues?: unknown }>
 
@@ -50,15 +52,32 @@ export async function listedFields(schema: DataSchema, data: unknown): Promise<L
 }
 
 /**
- * Like `listedFields`, for a caller that cannot wait. Returns `undefined` if the schema is asynchronous, refuses the data,
- * or has a transform that reads a field which its output lacks. Throws if a check does.
+ * Like `listedFields`, for a result that is sent as JSON by a caller that cannot wait. The data is `irreducible` if a
+ * transform reads a field which its output lacks. Throws if a check does.
  */
-export function listedFieldsSync(schema: DataSchema, data: unknown): { readonly value: unknown } | undefined {
-  const whole = runSchemaSync(schema, data)
-  if (whole === undefined || whole.issues) return undefined
+export function listedFieldsSync(
+  schema: DataSchema,
+  data: unknown,
+): Exclude<Listed, { kind: 'threw' }> | { readonly kind: 'async' } {
+  const { sample, outcome: whole } = runOnSentForm(schema, data)
+  if (whole === undefined) return { kind: 'async' }
+  if (whole.issues) return { kind: 'invalid', issues: whole.issues }
   let hasDropped = false
-  const value = reduce(data, whole.value, () => (hasDropped = true))
-  return !hasDropped || isSameValue(runSchemaSync(schema, value), whole) ? { value } : undefined
+  const reduced = reduce(sample, whole.value, () => (hasDropped = true))
+  if (hasDropped && !isSameValue(runSchemaSync(schema, reduced), whole)) return { kind: 'irreducible' }
+  return { kind: 'listed', value: sample === data ? reduced : reduce(data, whole.value, () => true) }
+}
+
+/** `kept` is a part of `data`. Adds those other fields of `data` that a schema's `output` has. */
+export function withOutputFields(data: unknown, kept: unknown, output: unknown): unknown {
+  const [all, some, listed] = [dataOf(data), dataOf(kept), dataOf(output)]
+  if (all === some || !isObject(all) || !isObject(some) || !isObject(listed) || isMap(some) || isSet(some)) return kept
+  if (Array.isArray(some)) return some.map((item, at) => withOutputFields(all[at], item, listed[at]))
+  const fields = Object.entries(all).flatMap(([name, field]) => {
+    if (Object.hasOwn(some, name)) return [[name, withOutputFields(field, some[name], listed[name])]]
+    return Object.hasOwn(listed, name) ? [[name, reduce(field, listed[name], () => true)]] : []
+  })
+  return Object.fromEntries(fields)
 }
 
 /** Drops the fields that the output lacks, except those that a transform has read. `runsMax` limits the search for those. */

@@ -3,6 +3,7 @@ import { type } from 'arktype'
 import * as v from 'valibot'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import { z as z3 } from 'zod/v3'
 import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
 import {
   type Contract,
@@ -11,12 +12,17 @@ import {
   method,
   type ProvideOptions,
   type ShoalNode,
+  type StandardSchemaV1,
   stream,
 } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { json } from '../../support/http/http-shop.js'
 
+declare const Temporal: { Instant: new (nanoseconds: bigint) => object }
+
 const Id = z.object({ id: z.int() })
+const Linked = Id.transform((row) => ({ ...row, url: `/${row.id}` }))
+const Renamed = Id.transform(({ id }) => ({ key: id }))
 const ROW = { id: 1, secret: 'hash' }
 
 let net: TestNetwork
@@ -123,23 +129,63 @@ describe('for a provider without the contract, the gateway', () => {
     expect(await clientOf(contractOf(method({ http: 'GET /', output })))()).toEqual([200, '[{"id":1}]'])
   })
 
+  const Stamped = { id: v.number(), at: v.string(), note: v.optional(v.string()) }
+  it.each<[string, StandardSchemaV1]>([
+    ['valibot', v.array(v.object({ ...Stamped, end: v.nullable(v.date()) }))],
+    ['a union', v.array(v.union([v.object({ ...Stamped, end: v.nullable(v.string()) }), v.object({ no: v.null() })]))],
+    ['zod 3', z3.array(z3.object({ id: z3.number(), at: z3.string(), note: z3.string().optional(), end: z3.null() }))],
+  ])('sends the JSON form of dates and null where %s without a JSON Schema expects text', async (name, output) => {
+    const note = name === 'a union' ? 'a' : null
+    const rows = [new Date(0), new Temporal.Instant(0n)].map((at) => ({ id: 1, at, note, end: null }))
+    await provide('shop', () => rows.map((row) => ({ ...ROW, ...row })))
+    expect(await clientOf(contractOf(method({ http: 'GET /', output })))()).toEqual([200, JSON.stringify(rows)])
+  })
+
+  it.each<[string, StandardSchemaV1, unknown, unknown]>([
+    ['a transform', Linked, ROW, { id: 1 }],
+    ['a transform of a field', z.object({ all: z.array(Renamed) }), { all: [ROW] }, { all: [{ id: 1 }] }],
+    ['a pipe', type({ id: 'number' }).pipe((row) => ({ ...row })), ROW, { id: 1 }],
+    ['an asynchronous transform', Id.transform(async (row) => row), ROW, { id: 1 }],
+    ['a transform that refuses a number as text', Linked, { ...ROW, id: '1' }, { id: '1' }],
+    ['a transform that the handler has run', Linked, { ...ROW, url: '/1' }, { id: 1, url: '/1' }],
+    ['a renaming transform that the handler has run', Renamed, { key: 1 }, { key: 1 }],
+  ])('sends only the listed fields of an output with %s', async (_name, output, result, sent) => {
+    await provide('shop', () => result)
+    expect(await clientOf(contractOf(method({ http: 'GET /', output })))()).toEqual([200, JSON.stringify(sent)])
+  })
+
+  it.each<[string, StandardSchemaV1, string]>([
+    ['adds', Linked, '{"id":1,"url":"/1"}'],
+    ['renames', Renamed, '{"key":1}'],
+    ['converts and adds', Id.transform(({ id }) => ({ id: String(id), url: '/' })), '{"id":"1","url":"/"}'],
+  ])('keeps the fields that a transform %s in another provider with the contract', async (_name, output, sent) => {
+    const Shop = contractOf(method({ http: 'GET /', output }))
+    await provide('shop', () => ROW, { version: '1.0.0' })
+    provider = await net.node()
+    await provide(Shop, () => ROW)
+    const [send, bodies] = [clientOf(Shop), new Set<string>()]
+    for (let count = 0; count < 20; count++) bodies.add((await send())[1])
+    expect(bodies).toEqual(new Set(['{"id":1}', sent]))
+  })
+
   it.each([
-    ['is asynchronous', v.objectAsync({ id: v.number() })],
-    ['refuses the result', v.object({ id: v.string() })],
+    ['is asynchronous', v.objectAsync({ id: v.number() }), /is asynchronous; move/],
+    ['refuses the result', v.object({ id: v.string() }), /refuses result\.id .*; make the schema accept/],
     [
       'renames a field',
       v.pipe(
         v.object({ id: v.optional(v.number()) }),
         v.transform(({ id }) => ({ key: id })),
       ),
+      /renames fields; move the transform/,
     ],
-  ])('responds with 500 and names the remedy if an output without a JSON Schema %s', async (_name, output) => {
+  ])('responds with 500 and names the remedy if an output without a JSON Schema %s', async (_name, output, fault) => {
     const faults: string[] = []
     web.on('fault', ({ message }) => faults.push(message))
     await provide('shop', () => ROW)
     const [status, body] = await clientOf(contractOf(method({ http: 'GET /', output })))()
     expect([status, body]).toEqual([500, expect.not.stringContaining('hash')])
-    expect(faults).toEqual([expect.stringContaining('pass the contract to provide')])
+    expect(faults).toEqual([expect.stringMatching(fault)])
   })
 })
 

@@ -1,0 +1,55 @@
+/** Removes the unlisted fields of a result whose provider may lack the contract, where a JSON Schema is not enough. */
+import { tryOrUndefined } from '../base/errors.js'
+import { listedFieldsSync, withOutputFields } from '../base/listed-fields.js'
+import { type Filter, outputFilterOf } from '../base/listed-output.js'
+import { pathText } from '../base/names.js'
+import { issuesWithoutCallbacks } from '../base/run-schema.js'
+import { schemaFaults } from '../base/schema-faults.js'
+import { pathsOf, runOnSentForm } from '../base/sent-form.js'
+import type { StandardSchemaV1 } from '../rpc/index.js'
+import { jsonSchemaOf } from './json-schema.js'
+import type { Route } from './routes.js'
+
+/** `mayHaveContract` says whether the service also has providers with the contract. */
+export function uncheckedFilterOf(schema: StandardSchemaV1, route: Route, mayHaveContract: () => boolean): Filter {
+  return route.output === undefined ? schemaFilterOf(schema, route.name) : bothSidesOf(schema, route, mayHaveContract)
+}
+
+/**
+ * The output side of a JSON Schema is open at a transform, so the input side lists the fields there. But a result may
+ * have passed the transform, in a provider with the contract or in a handler that runs the schema. Only a run of the
+ * schema tells these apart, and shows which fields the transform adds.
+ */
+function bothSidesOf(schema: StandardSchemaV1, { listedOutput }: Route, mayHaveContract: () => boolean): Filter {
+  const listedInput = outputFilterOf(jsonSchemaOf(schema, 'input'))
+  return (value) => {
+    const listed = listedOutput(value)
+    const kept = listedInput(listed)
+    if (kept === listed) return listed
+    const run = tryOrUndefined(() => runOnSentForm(schema, kept))
+    if (run?.outcome !== undefined && !run.outcome.issues) return withOutputFields(listed, kept, run.outcome.value)
+    if (mayHaveContract()) return listed
+    // A transform removes and wraps fields. A wrong scalar, such as a number as text, is rather a handler's mistake.
+    const isZod = schema['~standard'].vendor === 'zod'
+    const paths = pathsOf(run?.outcome?.issues ?? (isZod ? issuesWithoutCallbacks(schema, kept) : []))
+    const refused = paths.map((path) => path.reduce((part: unknown, name) => Object(part)[name], kept))
+    return refused.some((part) => part === undefined || (typeof part === 'object' && part !== null)) ? listed : kept
+  }
+}
+
+/** Without a JSON Schema, only a run of the schema shows which fields it lists. The filter throws if that fails. */
+function schemaFilterOf(schema: StandardSchemaV1, name: string): Filter {
+  const fail = (why: string, fix: string): Error =>
+    new TypeError(
+      `the unlisted fields of ${name} cannot be removed, because its output has no JSON Schema and ${why}; ${fix}, ` +
+        'or use a schema with Standard JSON Schema, such as zod 4 or toStandardJsonSchema of valibot',
+    )
+  return (value) => {
+    const listed = listedFieldsSync(schema, value)
+    if (listed.kind === 'listed') return listed.value
+    if (listed.kind === 'async') throw fail('is asynchronous', 'move the asynchronous check into the handler')
+    if (listed.kind === 'irreducible') throw fail('renames fields', 'move the transform into the handler')
+    const [{ path = [], message = 'invalid' } = {}] = schemaFaults(listed.issues)
+    throw fail(`refuses ${pathText('result', path)} (${message})`, 'make the schema accept what the handler returns')
+  }
+}
