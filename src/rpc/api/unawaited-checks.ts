@@ -35,6 +35,8 @@ function hasUnawaitedPart(schema: object): boolean {
 
 /** A getter is not run, because it may refer to a schema that is not defined yet. */
 function childrenOf(part: object): object[] {
+  // Metadata may refer to other schemas, which never run.
+  if ('reference' in part && 'kind' in part && part.kind === 'metadata') return []
   const values = Object.values(Object.getOwnPropertyDescriptors(part)).map(({ value }) => value)
   return values.filter((value) => typeof value === 'object' && value !== null)
 }

@@ -37,6 +37,7 @@ it.each<[string, StandardSchemaV1]>([
 
 it.each<[string, StandardSchemaV1]>([
   ['a refinement of zod', z.string().refine(isAllowed)],
+  ['the metadata of valibot', v.pipe(v.string(), v.metadata({ onServer: AwaitedName }))],
   ['a pipe of arktype', type('string').pipe(async (id) => ({ id }))],
   ['checkAsync of valibot', v.objectAsync({ user: AwaitedName, options: v.optional(v.any(), { async: true }) })],
 ])('an asynchronous function is accepted in %s', (_name, schema) => {
