@@ -2,12 +2,16 @@
  * Removes the undeclared keys that arktype keeps, and that the other schema libraries remove. arktype's own
  * `'+': 'delete'` would empty a model whose fields are getters, and would not see what `toJSON` returns.
  */
-import type { JsonSchema } from './json-schema.js'
-import { CLASS, type Filter, outputFilterOf, PATTERNS_LIST_FIELDS } from './listed-output.js'
+import { type JsonSchema, typesOf, valuesOf } from './json-schema.js'
+import { CLASS, type Filter, LAST_ITEMS, outputFilterOf, PATTERNS_LIST_FIELDS } from './listed-output.js'
+import { OTHER } from './union-members.js'
 
 type Side = 'input' | 'output'
 type Converters = Record<Side, (options: object) => JsonSchema>
-type Convertible = { readonly '~standard': { readonly vendor: string; readonly jsonSchema?: Converters } }
+interface Convertible {
+  readonly '~standard': { readonly vendor: string; readonly jsonSchema?: Converters }
+  select?(kind: 'morph'): readonly unknown[]
+}
 
 /** A pipe must not get undeclared keys, which it could spread. It can also return new ones, for a schema after it. */
 type Filters = Readonly<Record<Side, Filter>>
@@ -32,25 +36,59 @@ export function arktypeFiltersOf(schema: Convertible): Filters | undefined {
   return known.get(schema)
 }
 
-function filtersOf({ '~standard': standard }: Convertible): Filters | undefined {
-  if (standard.vendor !== 'arktype') return undefined
-  const { jsonSchema } = standard
+function filtersOf(schema: Convertible): Filters | undefined {
+  const { vendor, jsonSchema } = schema['~standard']
+  if (vendor !== 'arktype') return undefined
   if (jsonSchema === undefined) throw new Error('this version of arktype has no Standard JSON Schema')
-  const filterOf = (side: Side): Filter => {
-    const root = jsonSchema[side]({ target: 'draft-2020-12', libraryOptions: { fallback } })
-    return outputFilterOf({ ...root, [PATTERNS_LIST_FIELDS]: true })
+  const convert = (side: Side) => jsonSchema[side]({ target: 'draft-2020-12', libraryOptions: { fallback } })
+  const filterOf = (root: JsonSchema): Filter => outputFilterOf({ ...root, [PATTERNS_LIST_FIELDS]: true })
+  const [input, output] = [convert('input'), convert('output')]
+  // Only a morph can return fields that it did not get.
+  if (schema.select?.('morph').length === 0) return { input: filterOf(input), output: outputFilterOf(undefined) }
+  return { input: filterOf(withLaterFields(input, output)), output: filterOf(output) }
+}
+
+/** In `a.to(b)`, `b` may declare fields that `a` only passes on. Adds them to the input side, at every depth. */
+function withLaterFields(input: JsonSchema, output: JsonSchema | undefined): JsonSchema {
+  const members = input['anyOf'] as readonly JsonSchema[] | undefined
+  if (members !== undefined) return { ...input, anyOf: members.map((member) => withLaterFields(member, output)) }
+  const candidates = (output?.['anyOf'] ?? [output ?? {}]) as readonly JsonSchema[]
+  const [later, other] = candidates.filter((candidate) => mayBecome(input, candidate))
+  if (later === undefined || other !== undefined) return input
+  const merged: Record<string, unknown> = { ...input }
+  for (const key of ['items', 'additionalProperties'] as const)
+    if (input[key]) merged[key] = withLaterFields(input[key], later[key] || undefined)
+  if (input.prefixItems)
+    merged['prefixItems'] = input.prefixItems.map((one, at) => withLaterFields(one, later.prefixItems?.[at]))
+  if (input.properties) {
+    // The input form of a later field is unknown, so the filter of the output reduces that field.
+    const added = Object.keys(input.additionalProperties ? {} : (later.properties ?? {})).map((name) => [name, {}])
+    const own = Object.entries(input.properties).map(([name, one]) => [
+      name,
+      withLaterFields(one, later.properties?.[name]),
+    ])
+    merged['properties'] = Object.fromEntries([...added, ...own])
   }
-  return { input: filterOf('input'), output: filterOf('output') }
+  return merged
+}
+
+/** Whether a member of the output side may come from this member of the input side, as its type and literals say. */
+function mayBecome(input: JsonSchema, output: JsonSchema): boolean {
+  if (typesOf(output).length > 0 && output.type !== input.type) return false
+  return Object.entries(input.properties ?? {}).every(([name, field]) => {
+    const [before, after] = [valuesOf(field), valuesOf(output.properties?.[name] ?? {})]
+    return before === undefined || after === undefined || before.some((value) => after.includes(value))
+  })
 }
 
 function fallback({ code, base, proto, value, elements = [] }: Inexpressible): JsonSchema {
   if (code === 'proto') return { ...base, type: 'object', [CLASS]: proto }
   if (code === 'indexKey')
     return { ...base, additionalProperties: { anyOf: [base.additionalProperties || NONE, value] } }
-  if (code === 'arrayPostfix') return { ...base, items: { anyOf: [base.items, ...elements] } }
+  if (code === 'arrayPostfix') return { ...base, [LAST_ITEMS]: elements }
   // A `narrow` restricts no fields, and a nested schema of another library removes fields itself.
   return code === 'predicate' || code === 'morph' ? base : { ...NONE, ...base }
 }
 
 /** Stands for a value without fields, such as a bigint or a date. */
-const NONE: JsonSchema = { type: 'null' }
+const NONE: JsonSchema = { type: OTHER }

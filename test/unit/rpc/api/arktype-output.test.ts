@@ -3,6 +3,7 @@ import { scope, type } from 'arktype'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineService, method, type StandardSchemaV1, stream } from '../../../../src/index.js'
+import { checkOutput } from '../../../../src/rpc/api/schemas.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
 
 declare const Temporal: Record<'Instant' | 'Duration', new (value: bigint | number) => object>
@@ -55,6 +56,37 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
     { ...row, ok: true },
     { id: 1, ok: true },
   ],
+  ['a union whose other member requires a literal', Id.or({ role: "'admin'", secret: 'string' }), row, id],
+  ['a union whose other member requires a field', Id.or({ adminId: 'number', secret: 'string' }), row, id],
+  ['a union with an open member', Id.or({ kind: "'raw'", '[string]': 'unknown' }), row, id],
+  ['a union with a record of other values', Id.or({ '[string]': 'string' }), row, id],
+  [
+    'a union with a nested literal',
+    type({ meta: { ok: 'true' }, id: 'number' }).or({ meta: { ok: 'false' }, secret: 'string' }),
+    { ...row, meta: { ok: true } },
+    { id: 1, meta: { ok: true } },
+  ],
+  [
+    'a union that null selects',
+    type({ error: 'null', id: 'number' }).or({ error: 'string', secret: 'string' }),
+    { ...row, error: null },
+    { id: 1, error: null },
+  ],
+  [
+    'a union that a date selects',
+    type({ end: 'Date', id: 'number' }).or({ end: 'null', secret: 'string' }),
+    { ...row, end: new Date(0) },
+    { id: 1, end: new Date(0) },
+  ],
+  [
+    'both members of a union, of which one has an undefined literal',
+    Id.or({ role: "'admin' | undefined", name: 'string' }),
+    { ...row, role: undefined, name: 'a' },
+    { id: 1, role: undefined, name: 'a' },
+  ],
+  ['each position of a tuple', type([Id, 'unknown']), [row, row], [id, row]],
+  ['the rest of a tuple', type(['...', Id.array(), 'unknown']), [row, row, row], [id, id, row]],
+  ['a union of tuples', type(["'user'", Id]).or(["'raw'", 'unknown']), ['user', row], ['user', id]],
   ['a union with a class', Id.or('Error'), row, id],
   ['a union with an excluded field', type({ a: Id }).or({ b: Id, 'a?': 'never' }), { a: row }, { a: id }],
   [
@@ -86,6 +118,42 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
 ])('the caller gets no undeclared field from a pipe that %s', async (_name, schema, value, expected) => {
   const { result, item } = await received(schema, value)
   expect([result, item]).toEqual([expected, expected])
+})
+
+const Parsed = type({ id: 'string.numeric.parse' }).to({ id: 'number', 'name?': 'string' })
+const [unparsed, parsed] = [
+  { ...row, id: '1', name: 'a' },
+  { id: 1, name: 'a' },
+]
+
+it.each<[string, StandardSchemaV1, unknown, unknown]>([
+  ['at the root', Parsed, unparsed, parsed],
+  ['in a list', type({ all: Parsed.or('null').array() }), { all: [unparsed, null] }, { all: [parsed, null] }],
+  [
+    'in a union',
+    type({ ok: 'true', user: Parsed }).or({ ok: 'false', user: { secret: 'string' } }),
+    { ok: true, user: unparsed },
+    { ok: true, user: parsed },
+  ],
+])('a field that only the second schema of a pipe declares arrives %s', async (_name, schema, value, expected) => {
+  const { result, item } = await received(schema, value)
+  expect([result, item]).toEqual([expected, expected])
+})
+
+it('a schema without morphs reads a result only once beside arktype, and does not copy it', () => {
+  let reads = 0
+  const rows = [Object.defineProperty({}, 'id', { get: () => ++reads, enumerable: true })]
+  const schema = Id.array()
+  schema(rows)
+  const ofArktype = reads
+  expect(checkOutput(schema, rows, () => new Error())).toBe(rows)
+  expect(reads).toBe(2 * ofArktype + 1)
+})
+
+it('a morph in a recursive type returns no undeclared field', async () => {
+  const owner = type('number').pipe(() => row, Id)
+  const { list } = scope({ list: { 'next?': 'entry' }, entry: { owner, 'rest?': 'list' } }).export()
+  expect((await received(list, { next: { owner: 1 } })).result).toEqual({ next: { owner: id } })
 })
 
 const Account = type({ card: type('string').pipe((card) => `*${card.slice(-2)}`), role: 'string = "user"' })

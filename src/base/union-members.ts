@@ -1,0 +1,104 @@
+/** Finds the members of a union that a value matches, by their JSON Schema. Constraints such as `pattern` are ignored. */
+import { isDate, isMap, isSet } from 'node:util/types'
+import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.js'
+
+/** The type of a value that has no fields and that JSON lacks, such as a bigint or a date. */
+export const OTHER = 'x-other'
+/** How deep a value is compared. Without a limit, a recursive union would take exponential time. */
+const DEPTH_MAX = 4
+
+type Test<Value = unknown> = (value: Value) => boolean
+
+/**
+ * Returns a function that lists the members which a value matches, and gives `create` each list once. A value that no
+ * provider has validated may match none. Then only the literals count, and if none fits either, all members do.
+ */
+export function byMatchingMembers<Result>(
+  members: readonly JsonSchema[],
+  root: JsonSchema,
+  create: (matching: readonly JsonSchema[]) => Result,
+): (value: object) => Result {
+  const ofAll = create(members)
+  if (members.length < 2) return () => ofAll
+  const exact = members.map((member) => partsTestOf(member, root, DEPTH_MAX))
+  const loose = members.map((member) => (value: object) => fitsLiterals(member, value))
+  const ofExact = byPassedTests(exact, (passed) => create(members.filter((_, at) => passed[at])))
+  const ofLoose = byPassedTests(loose, (passed) => create(members.filter((_, at) => passed[at])))
+  return (value) => ofExact(value) ?? ofLoose(value) ?? ofAll
+}
+
+/** Calls `create` once for each combination of tests that a value passes. Gives `undefined` if it passes none. */
+export function byPassedTests<Value, Result>(
+  tests: readonly Test<Value>[],
+  create: (passed: readonly boolean[]) => Result,
+): (value: Value) => Result | undefined {
+  const known = new Map<number | string, Result>()
+  return (value) => {
+    let key: number | string | undefined
+    for (let at = 0; at < tests.length; at++) if (tests[at]?.(value)) key = key === undefined ? at : `${key},${at}`
+    if (key === undefined) return undefined
+    if (!known.has(key)) known.set(key, create(tests.map((test) => test(value))))
+    return known.get(key)
+  }
+}
+
+function fitsLiterals({ properties = {} }: JsonSchema, value: object): boolean {
+  return Object.entries(properties).every(([name, field]) => {
+    const given: unknown = Reflect.get(value, name)
+    return given === undefined || valuesOf(field)?.includes(given) !== false
+  })
+}
+
+/** Tests the fields of an object, or the positions of a tuple. */
+function partsTestOf(member: JsonSchema, root: JsonSchema, depth: number): Test<object> {
+  const { properties = {}, required = [], prefixItems = [], additionalProperties: others } = member
+  const tests = Object.entries({ ...properties, ...prefixItems }).map(([name, field]): Test<object> => {
+    const matches = testOf(field, root, depth - 1)
+    const isRequired = required.includes(name) && !('default' in Object(field))
+    if (isRequired || Number(name) < Number(member['minItems']))
+      return (value) => name in value && matches(Reflect.get(value, name))
+    // A database gives `null` for an optional field.
+    return (value) => matches(Reflect.get(value, name) ?? undefined)
+  })
+  if (others && !('patternProperties' in member)) {
+    const matches = testOf(others, root, depth - 1)
+    tests.push((value) => Object.entries(value).every(([name, one]) => Object.hasOwn(properties, name) || matches(one)))
+  }
+  return (value) => {
+    for (const test of tests) if (!test(value)) return false
+    return true
+  }
+}
+
+/** A JSON Schema does not say whether a field may be `undefined`, so that value matches every schema. */
+function testOf(schema: JsonSchema, root: JsonSchema, depth: number): Test {
+  let tests: readonly Test[] | undefined
+  return (value) => {
+    if (value === undefined || depth === 0) return true
+    tests ??= branchesOf(Object(schema), root).map((branch) => branchTestOf(branch, root, depth))
+    for (const test of tests) if (test(value)) return true
+    return false
+  }
+}
+
+function branchTestOf(branch: JsonSchema, root: JsonSchema, depth: number): Test {
+  const [values, types] = [valuesOf(branch), typesOf(branch)]
+  if (types.length === 0) return () => !('not' in branch)
+  const matchesParts = partsTestOf(branch, root, depth)
+  const isScalar = types.some((type) => ['string', 'number', 'integer', OTHER].includes(type))
+  return (value) => {
+    if (isScalar && isConverted(value)) return true
+    if (values !== undefined) return values.includes(value)
+    if (value === null) return types.includes('null')
+    if (typeof value === 'number') return types.includes('number') || types.includes('integer') || types.includes(OTHER)
+    if (typeof value !== 'object') return types.includes(typeof value)
+    if (types.includes(OTHER) || (isMap(value) && types.includes('object'))) return true
+    return types.includes(Array.isArray(value) || isSet(value) ? 'array' : 'object') && matchesParts(value)
+  }
+}
+
+/** Whether a value may be sent as a string or a number, as a date or a Decimal is. */
+function isConverted(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return typeof value === 'bigint'
+  return isDate(value) || ArrayBuffer.isView(value) || 'toJSON' in value
+}
