@@ -3,8 +3,8 @@
  * `'+': 'delete'` would empty a model whose fields are getters, and would not see what `toJSON` returns.
  */
 import { type JsonSchema, typesOf, valuesOf } from './json-schema.js'
-import { CLASS, type Filter, LAST_ITEMS, outputFilterOf, PATTERNS_LIST_FIELDS } from './listed-output.js'
-import { OTHER } from './union-members.js'
+import { type Filter, LAST_ITEMS, outputFilterOf, PATTERNS_LIST_FIELDS } from './listed-output.js'
+import { CLASS, OTHER } from './union-members.js'
 
 type Side = 'input' | 'output'
 type Converters = Record<Side, (options: object) => JsonSchema>

@@ -1,43 +1,51 @@
 /** Finds the members of a union that a value matches, by their JSON Schema. Constraints such as `pattern` are ignored. */
 import { isDate, isMap, isSet } from 'node:util/types'
 import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.js'
+import { dataOf } from './to-json.js'
 
+/** A keyword whose value is a class. The instances of that class are kept whole. */
+export const CLASS = 'x-class'
 /** The type of a value that has no fields and that JSON lacks, such as a bigint or a date. */
 export const OTHER = 'x-other'
 /** How deep a value is compared. Without a limit, a recursive union would take exponential time. */
 const DEPTH_MAX = 4
 
-type Test<Value = unknown> = (value: Value) => boolean
+type Test<Value = unknown> = (value: Value, model?: object) => boolean
 
 /**
  * Returns a function that lists the members which a value matches, and gives `create` each list once. A value that no
  * provider has validated may match none. Then only the literals count, and if none fits either, all members do.
+ * `model` is the object whose `toJSON` has returned the value, and may have hidden the field that selects a member.
  */
 export function byMatchingMembers<Result>(
   members: readonly JsonSchema[],
   root: JsonSchema,
   create: (matching: readonly JsonSchema[]) => Result,
-): (value: object) => Result {
+): (value: object, model?: object) => Result {
   const ofAll = create(members)
   if (members.length < 2) return () => ofAll
-  const exact = members.map((member) => partsTestOf(member, root, DEPTH_MAX))
+  const exact = members.map((member): Test<object> => {
+    const matches = partsTestOf(member, root, DEPTH_MAX)
+    return (value, model) => matches(value) || (model !== undefined && matches(model))
+  })
   const loose = members.map((member) => (value: object) => fitsLiterals(member, value))
   const ofExact = byPassedTests(exact, (passed) => create(members.filter((_, at) => passed[at])))
   const ofLoose = byPassedTests(loose, (passed) => create(members.filter((_, at) => passed[at])))
-  return (value) => ofExact(value) ?? ofLoose(value) ?? ofAll
+  return (value, model) => ofExact(value, model) ?? ofLoose(value) ?? ofAll
 }
 
 /** Calls `create` once for each combination of tests that a value passes. Gives `undefined` if it passes none. */
 export function byPassedTests<Value, Result>(
   tests: readonly Test<Value>[],
   create: (passed: readonly boolean[]) => Result,
-): (value: Value) => Result | undefined {
+): (value: Value, model?: object) => Result | undefined {
   const known = new Map<number | string, Result>()
-  return (value) => {
+  return (value, model) => {
     let key: number | string | undefined
-    for (let at = 0; at < tests.length; at++) if (tests[at]?.(value)) key = key === undefined ? at : `${key},${at}`
+    for (let at = 0; at < tests.length; at++)
+      if (tests[at]?.(value, model)) key = key === undefined ? at : `${key},${at}`
     if (key === undefined) return undefined
-    if (!known.has(key)) known.set(key, create(tests.map((test) => test(value))))
+    if (!known.has(key)) known.set(key, create(tests.map((test) => test(value, model))))
     return known.get(key)
   }
 }
@@ -83,8 +91,11 @@ function testOf(schema: JsonSchema, root: JsonSchema, depth: number): Test {
 
 function branchTestOf(branch: JsonSchema, root: JsonSchema, depth: number): Test {
   const [values, types] = [valuesOf(branch), typesOf(branch)]
+  if (CLASS in branch) return (value) => value instanceof (branch[CLASS] as new () => object)
   if (types.length === 0) return () => !('not' in branch)
   const matchesParts = partsTestOf(branch, root, depth)
+  // For arktype, an array is also an `object`.
+  const isAnyObject = types.includes('object') && Object.keys(branch.properties ?? {}).length === 0
   const isScalar = types.some((type) => ['string', 'number', 'integer', OTHER].includes(type))
   return (value) => {
     if (isScalar && isConverted(value)) return true
@@ -93,12 +104,13 @@ function branchTestOf(branch: JsonSchema, root: JsonSchema, depth: number): Test
     if (typeof value === 'number') return types.includes('number') || types.includes('integer') || types.includes(OTHER)
     if (typeof value !== 'object') return types.includes(typeof value)
     if (types.includes(OTHER) || (isMap(value) && types.includes('object'))) return true
-    return types.includes(Array.isArray(value) || isSet(value) ? 'array' : 'object') && matchesParts(value)
+    if (!Array.isArray(value) && !isSet(value)) return types.includes('object') && matchesParts(value)
+    return (types.includes('array') || isAnyObject) && matchesParts(value)
   }
 }
 
-/** Whether a value may be sent as a string or a number, as a date or a Decimal is. */
+/** Whether a value is sent as a string or a number, as a date or a Decimal is. */
 function isConverted(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'bigint'
-  return isDate(value) || ArrayBuffer.isView(value) || 'toJSON' in value
+  return isDate(value) || ArrayBuffer.isView(value) || value instanceof URL || typeof dataOf(value) !== 'object'
 }

@@ -1,4 +1,5 @@
 /** Removes the unlisted fields of a result whose provider may lack the contract, where a JSON Schema is not enough. */
+import { arktypeFiltersOf } from '../base/arktype-filters.js'
 import { tryOrUndefined } from '../base/errors.js'
 import { listedFieldsSync, withOutputFields } from '../base/listed-fields.js'
 import { type Filter, outputFilterOf } from '../base/listed-output.js'
@@ -21,7 +22,7 @@ export function uncheckedFilterOf(schema: StandardSchemaV1, route: Route, mayHav
  * schema tells these apart, and shows which fields the transform adds.
  */
 function bothSidesOf(schema: StandardSchemaV1, { listedOutput }: Route, mayHaveContract: () => boolean): Filter {
-  const listedInput = outputFilterOf(jsonSchemaOf(schema, 'input'))
+  const listedInput = arktypeFiltersOf(schema)?.input ?? outputFilterOf(jsonSchemaOf(schema, 'input'))
   return (value) => {
     const listed = listedOutput(value)
     const kept = listedInput(listed)
@@ -45,10 +46,11 @@ function schemaFilterOf(schema: StandardSchemaV1, name: string): Filter {
         'or use a schema with Standard JSON Schema, such as zod 4 or toStandardJsonSchema of valibot',
     )
   return (value) => {
+    if (typeof value !== 'object' || value === null) return value
     const listed = listedFieldsSync(schema, value)
     if (listed.kind === 'listed') return listed.value
     if (listed.kind === 'async') throw fail('is asynchronous', 'move the asynchronous check into the handler')
-    if (listed.kind === 'irreducible') throw fail('renames fields', 'move the transform into the handler')
+    if (listed.kind === 'irreducible') throw fail('renames fields or generates values', 'do that in the handler')
     const [{ path = [], message = 'invalid' } = {}] = schemaFaults(listed.issues)
     throw fail(`refuses ${pathText('result', path)} (${message})`, 'make the schema accept what the handler returns')
   }

@@ -145,6 +145,8 @@ describe('for a provider without the contract, the gateway', () => {
     ['a transform', Linked, ROW, { id: 1 }],
     ['a transform of a field', z.object({ all: z.array(Renamed) }), { all: [ROW] }, { all: [{ id: 1 }] }],
     ['a pipe', type({ id: 'number' }).pipe((row) => ({ ...row })), ROW, { id: 1 }],
+    ['a pattern for keys', type({ id: 'number', '[/^x-/]': 'number' }), { ...ROW, 'x-a': 2 }, { id: 1, 'x-a': 2 }],
+    ['no JSON Schema, if nothing was found', v.object({ id: v.number() }), null, null],
     ['an asynchronous transform', Id.transform(async (row) => row), ROW, { id: 1 }],
     ['a transform that refuses a number as text', Linked, { ...ROW, id: '1' }, { id: '1' }],
     ['a transform that the handler has run', Linked, { ...ROW, url: '/1' }, { id: 1, url: '/1' }],
@@ -177,7 +179,7 @@ describe('for a provider without the contract, the gateway', () => {
         v.object({ id: v.optional(v.number()) }),
         v.transform(({ id }) => ({ key: id })),
       ),
-      /renames fields; move the transform/,
+      /renames fields or generates values; do that in the handler/,
     ],
   ])('responds with 500 and names the remedy if an output without a JSON Schema %s', async (_name, output, fault) => {
     const faults: string[] = []

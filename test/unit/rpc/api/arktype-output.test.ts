@@ -84,6 +84,18 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
     { ...row, role: undefined, name: 'a' },
     { id: 1, role: undefined, name: 'a' },
   ],
+  [
+    'both members of a union, of which one has a set and any object',
+    Id.or({ tags: 'Set', more: 'object' }),
+    { ...row, tags: new Set([1]), more: [1] },
+    { id: 1, tags: new Set([1]), more: [1] },
+  ],
+  [
+    'a union whose literal toJSON hides',
+    type({ kind: "'user'", id: 'number' }).or({ kind: "'admin'", secret: 'string' }),
+    Object.assign(new Model(), { kind: 'user' }),
+    id,
+  ],
   ['each position of a tuple', type([Id, 'unknown']), [row, row], [id, row]],
   ['the rest of a tuple', type(['...', Id.array(), 'unknown']), [row, row, row], [id, id, row]],
   ['a union of tuples', type(["'user'", Id]).or(["'raw'", 'unknown']), ['user', row], ['user', id]],
@@ -152,7 +164,7 @@ it('a schema without morphs reads a result only once beside arktype, and does no
 
 it('a morph in a recursive type returns no undeclared field', async () => {
   const owner = type('number').pipe(() => row, Id)
-  const { list } = scope({ list: { 'next?': 'entry' }, entry: { owner, 'rest?': 'list' } }).export()
+  const { list } = scope({ entry: { owner, 'rest?': 'list' }, list: { 'next?': 'entry' } }).export()
   expect((await received(list, { next: { owner: 1 } })).result).toEqual({ next: { owner: id } })
 })
 
