@@ -60,7 +60,8 @@ function fitsLiterals({ properties = {} }: JsonSchema, value: object): boolean {
 /** Tests the fields of an object, or the positions of a tuple. */
 function partsTestOf(member: JsonSchema, root: JsonSchema, depth: number): Test<object> {
   const { properties = {}, required = [], prefixItems = [], additionalProperties: others } = member
-  const tests = Object.entries({ ...properties, ...prefixItems }).map(([name, field]): Test<object> => {
+  const fields = [...Object.entries(properties), ...Object.entries(prefixItems)]
+  const tests = fields.map(([name, field]): Test<object> => {
     const matches = testOf(field, root, depth - 1)
     const isRequired = required.includes(name) && !('default' in Object(field))
     if (isRequired || Number(name) < Number(member['minItems']))
