@@ -194,7 +194,9 @@ it.each(seeds(12, 2).map((count) => TEST_SEED + count - 1))(
     for (const page of pages) page.leave()
     await feeds.advance()
     expect([[...feeds.calls], feedCounts(feeds.web)]).toEqual([[], [0, 0]])
-    expect(added).toHaveBeenCalledWith('service', expect.any(Function))
-    expect(removed.mock.calls).toEqual(added.mock.calls)
+    // The first request adds the gateway's one listener, which stays with the node. All later ones belong to feeds.
+    const ofFeeds = added.mock.calls.slice(1)
+    expect(ofFeeds).toContainEqual(['service', expect.any(Function)])
+    expect(removed.mock.calls).toEqual(ofFeeds)
   },
 )
