@@ -3,7 +3,6 @@
  * unlisted name is refused only if it nearly equals a listed one. A name of the type `string` is never refused.
  */
 import type { CallErrorCode } from '../../base/errors.js'
-import type { ContractEvent } from './contract.js'
 
 /** The text itself, and the text without any one of its characters. Digits stay, because they tell names apart. */
 type Shortened<Text, Head extends string = '', Found = never> = Text extends `${infer First}${infer Rest}`
@@ -64,7 +63,3 @@ type FieldsOf<Item> = Item extends object ? keyof Item : never
 
 /** Refuses options whose property `Key` has a misspelling of one of the `Listed` consumer groups. */
 export type SpeltGroups<Options, Key extends string, Listed> = RefusedWith<Misspellings<GroupsIn<Options, Key>, Listed>>
-
-/** The consumer groups that the events of a contract list. */
-export type ListedGroups<C extends { events: object }> = GroupsOf<C['events'][keyof C['events']]>
-type GroupsOf<Event> = Event extends ContractEvent<unknown, unknown, infer Group> ? Literals<Group> : never
