@@ -5,9 +5,11 @@
  * validate: a value that fits no branch is passed on as it was sent, so that the schema rejects it with its own
  * message. The converter refuses a request itself only where validation would miss the mistake or misname it.
  */
+
+import type { JsonSchema } from '../../base/json-schema.js'
 import { describe } from '../../base/names.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
-import { accepts, type JsonSchema, keepsUnlistedFields, NATIVE } from '../json-schema.js'
+import { accepts, keepsUnlistedFields, NATIVE } from '../json-schema.js'
 import { isExactNumber, parseJsonScalar, parseText, toJson } from '../values.js'
 import { takesContent, takesFile } from './form-parts.js'
 import { FORM, isJsonPart, Param, type ParamValue, tryPathObjectOf } from './param-tree.js'

@@ -1,5 +1,6 @@
 /** Collects the named schemas of an OpenAPI document, and rewrites the references to them. */
-import { definitionOf, type JsonSchema, NATIVE, OPAQUE } from '../json-schema.js'
+import { definitionOf, type JsonSchema } from '../../base/json-schema.js'
+import { NATIVE, OPAQUE } from '../json-schema.js'
 import { toJson } from '../values.js'
 
 /** Copies a part of a schema, and rewrites its references for the document. */

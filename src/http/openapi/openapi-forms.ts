@@ -1,7 +1,9 @@
 /** Describes the forms that a route accepts, as media types of its OpenAPI request body. */
+
+import { branchesOf, type JsonSchema, resolved, typesOf, unionOf } from '../../base/json-schema.js'
 import { MULTIPART, URL_ENCODED } from '../input/body.js'
 import { isFileHead } from '../input/forms.js'
-import { branchesOf, type JsonSchema, NATIVE, resolved, typesOf, unionOf } from '../json-schema.js'
+import { NATIVE } from '../json-schema.js'
 import type { Route } from '../routes.js'
 
 const BINARY: JsonSchema = { type: 'string', format: 'binary' }

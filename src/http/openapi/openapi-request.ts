@@ -1,7 +1,7 @@
 /** Describes the parameters and the request body of a route in the OpenAPI document. */
 
+import { branchesOf, type JsonSchema, resolved, unionOf } from '../../base/json-schema.js'
 import { isList, isObject, type Shape, shapeOf } from '../input/shape.js'
-import { branchesOf, type JsonSchema, resolved, unionOf } from '../json-schema.js'
 import { BYTES } from '../responses/replies.js'
 import type { Route } from '../routes.js'
 import { formContentOf, uploadContentOf, uploadFieldOf } from './openapi-forms.js'
