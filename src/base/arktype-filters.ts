@@ -2,9 +2,9 @@
  * Removes the undeclared keys that arktype keeps, and that the other schema libraries remove. arktype's own
  * `'+': 'delete'` would empty a model whose fields are getters, and would not see what `toJSON` returns.
  */
-import { type JsonSchema, typesOf, valuesOf } from './json-schema.js'
-import { type Filter, LAST_ITEMS, outputFilterOf, PATTERNS_LIST_FIELDS } from './listed-output.js'
-import { CLASS, OTHER } from './union-members.js'
+import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.js'
+import { type Filter, LAST_ITEMS, type ModelHandling, outputFilterOf } from './listed-output.js'
+import { ARKTYPE, CLASS, OTHER } from './union-members.js'
 
 type Side = 'input' | 'output'
 type Converters = Record<Side, (options: object) => JsonSchema>
@@ -13,8 +13,14 @@ interface Convertible {
   select?(kind: 'morph'): readonly unknown[]
 }
 
-/** A pipe must not get undeclared keys, which it could spread. It can also return new ones, for a schema after it. */
-type Filters = Readonly<Record<Side, Filter>>
+interface Filters {
+  /** For a value that is sent in the form that the schema takes. */
+  readonly input: Filter
+  /** Applied before the schema runs, because a pipe could spread undeclared keys into a value of unknown form. */
+  readonly beforeMorphs: Filter
+  /** For what the schema returns. */
+  readonly output: Filter
+}
 
 /** What arktype says about a part of a schema that JSON Schema cannot express. */
 interface Inexpressible {
@@ -41,11 +47,19 @@ function filtersOf(schema: Convertible): Filters | undefined {
   if (vendor !== 'arktype') return undefined
   if (jsonSchema === undefined) throw new Error('this version of arktype has no Standard JSON Schema')
   const convert = (side: Side) => jsonSchema[side]({ target: 'draft-2020-12', libraryOptions: { fallback } })
-  const filterOf = (root: JsonSchema): Filter => outputFilterOf({ ...root, [PATTERNS_LIST_FIELDS]: true })
-  const [input, output] = [convert('input'), convert('output')]
-  // Only a morph can return fields that it did not get.
-  if (schema.select?.('morph').length === 0) return { input: filterOf(input), output: outputFilterOf(undefined) }
-  return { input: filterOf(withLaterFields(input, output)), output: filterOf(output) }
+  const filterOf = (root: JsonSchema, models?: ModelHandling): Filter =>
+    outputFilterOf({ ...root, [ARKTYPE]: true }, models)
+  const output = convert('output')
+  const input = withLaterFields(convert('input'), output)
+  const morphs = schema.select?.('morph').length
+  // The `toJSON` of a stand-in would undo a morph inside its model, such as a mask. A single pipe around the whole result,
+  // or around each of its items, has no morph inside.
+  const isOuterPipe = morphs === 1 && branchesOf(output.items ?? output).every((one) => typesOf(one).length === 0)
+  return {
+    input: filterOf(input, 'stand-in'),
+    beforeMorphs: morphs === 0 ? outputFilterOf(undefined) : filterOf(input, isOuterPipe ? 'stand-in' : 'untouched'),
+    output: filterOf(output),
+  }
 }
 
 /** In `a.to(b)`, `b` may declare fields that `a` only passes on. Adds them to the input side, at every depth. */

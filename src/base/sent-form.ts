@@ -28,7 +28,7 @@ export function runOnSentForm(schema: Schema<Outcome>, data: unknown): Run {
 }
 
 /** Returns the paths of all issues of a schema. */
-export function pathsOf(issues: unknown): Path[] {
+function pathsOf(issues: unknown): Path[] {
   return Array.from(issues as readonly { readonly path?: readonly unknown[] }[], ({ path = [] }) =>
     Array.from(path, (step) => (typeof step === 'object' ? Object(step).key : step)),
   )

@@ -3,6 +3,8 @@ import { isDate, isMap, isSet } from 'node:util/types'
 import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.js'
 import { dataOf } from './to-json.js'
 
+/** A keyword of a root that comes from arktype, and so describes exactly which values each member accepts. */
+export const ARKTYPE = 'x-arktype'
 /** A keyword whose value is a class. The instances of that class are kept whole. */
 export const CLASS = 'x-class'
 /** The type of a value that has no fields and that JSON lacks, such as a bigint or a date. */
@@ -14,7 +16,7 @@ type Test<Value = unknown> = (value: Value, model?: object) => boolean
 
 /**
  * Returns a function that lists the members which a value matches, and gives `create` each list once. A value that no
- * provider has validated may match none. Then only the literals count, and if none fits either, all members do.
+ * provider has validated may match none. Then the types of its fields do not count, and if none fits either, all members do.
  * `model` is the object whose `toJSON` has returned the value, and may have hidden the field that selects a member.
  */
 export function byMatchingMembers<Result>(
@@ -24,11 +26,12 @@ export function byMatchingMembers<Result>(
 ): (value: object, model?: object) => Result {
   const ofAll = create(members)
   if (members.length < 2) return () => ofAll
-  const exact = members.map((member): Test<object> => {
+  // Other libraries can coerce a value or fill in a field, so a member may match although its JSON Schema does not.
+  const exact = (ARKTYPE in root ? members : []).map((member): Test<object> => {
     const matches = partsTestOf(member, root, DEPTH_MAX)
     return (value, model) => matches(value) || (model !== undefined && matches(model))
   })
-  const loose = members.map((member) => (value: object) => fitsLiterals(member, value))
+  const loose = members.map((member) => (value: object) => fitsLoosely(member, value))
   const ofExact = byPassedTests(exact, (passed) => create(members.filter((_, at) => passed[at])))
   const ofLoose = byPassedTests(loose, (passed) => create(members.filter((_, at) => passed[at])))
   return (value, model) => ofExact(value, model) ?? ofLoose(value) ?? ofAll
@@ -50,8 +53,10 @@ export function byPassedTests<Value, Result>(
   }
 }
 
-function fitsLiterals({ properties = {} }: JsonSchema, value: object): boolean {
+/** Whether the value has the literals of a member, and the required fields that nothing could fill in. */
+function fitsLoosely({ properties = {}, required = [] }: JsonSchema, value: object): boolean {
   return Object.entries(properties).every(([name, field]) => {
+    if (!(name in value)) return !required.includes(name) || typesOf(field).length === 0 || 'default' in field
     const given: unknown = Reflect.get(value, name)
     return given === undefined || valuesOf(field)?.includes(given) !== false
   })

@@ -4,16 +4,14 @@ import { tryOrUndefined } from '../base/errors.js'
 import { listedFieldsSync, withOutputFields } from '../base/listed-fields.js'
 import { type Filter, outputFilterOf } from '../base/listed-output.js'
 import { pathText } from '../base/names.js'
-import { issuesWithoutCallbacks } from '../base/run-schema.js'
 import { schemaFaults } from '../base/schema-faults.js'
-import { pathsOf, runOnSentForm } from '../base/sent-form.js'
+import { runOnSentForm } from '../base/sent-form.js'
 import type { StandardSchemaV1 } from '../rpc/index.js'
 import { jsonSchemaOf } from './json-schema.js'
 import type { Route } from './routes.js'
 
-/** `mayHaveContract` says whether the service also has providers with the contract. */
-export function uncheckedFilterOf(schema: StandardSchemaV1, route: Route, mayHaveContract: () => boolean): Filter {
-  return route.output === undefined ? schemaFilterOf(schema, route.name) : bothSidesOf(schema, route, mayHaveContract)
+export function uncheckedFilterOf(schema: StandardSchemaV1, route: Route): Filter {
+  return route.output === undefined ? schemaFilterOf(schema, route.name) : bothSidesOf(schema, route)
 }
 
 /**
@@ -21,20 +19,15 @@ export function uncheckedFilterOf(schema: StandardSchemaV1, route: Route, mayHav
  * have passed the transform, in a provider with the contract or in a handler that runs the schema. Only a run of the
  * schema tells these apart, and shows which fields the transform adds.
  */
-function bothSidesOf(schema: StandardSchemaV1, { listedOutput }: Route, mayHaveContract: () => boolean): Filter {
+function bothSidesOf(schema: StandardSchemaV1, { listedOutput }: Route): Filter {
   const listedInput = arktypeFiltersOf(schema)?.input ?? outputFilterOf(jsonSchemaOf(schema, 'input'))
   return (value) => {
     const listed = listedOutput(value)
     const kept = listedInput(listed)
     if (kept === listed) return listed
-    const run = tryOrUndefined(() => runOnSentForm(schema, kept))
-    if (run?.outcome !== undefined && !run.outcome.issues) return withOutputFields(listed, kept, run.outcome.value)
-    if (mayHaveContract()) return listed
-    // A transform removes and wraps fields. A wrong scalar, such as a number as text, is rather a handler's mistake.
-    const isZod = schema['~standard'].vendor === 'zod'
-    const paths = pathsOf(run?.outcome?.issues ?? (isZod ? issuesWithoutCallbacks(schema, kept) : []))
-    const refused = paths.map((path) => path.reduce((part: unknown, name) => Object(part)[name], kept))
-    return refused.some((part) => part === undefined || (typeof part === 'object' && part !== null)) ? listed : kept
+    const outcome = tryOrUndefined(() => runOnSentForm(schema, kept).outcome)
+    // A result that the schema refuses may be the output of its transform, whose fields nothing lists.
+    return outcome === undefined || outcome.issues ? listed : withOutputFields(listed, kept, outcome.value)
   }
 }
 

@@ -147,8 +147,7 @@ describe('for a provider without the contract, the gateway', () => {
     ['a pipe', type({ id: 'number' }).pipe((row) => ({ ...row })), ROW, { id: 1 }],
     ['a pattern for keys', type({ id: 'number', '[/^x-/]': 'number' }), { ...ROW, 'x-a': 2 }, { id: 1, 'x-a': 2 }],
     ['no JSON Schema, if nothing was found', v.object({ id: v.number() }), null, null],
-    ['an asynchronous transform', Id.transform(async (row) => row), ROW, { id: 1 }],
-    ['a transform that refuses a number as text', Linked, { ...ROW, id: '1' }, { id: '1' }],
+    ['a transform that has converted a field', Linked, { id: '1', url: '/1' }, { id: '1', url: '/1' }],
     ['a transform that the handler has run', Linked, { ...ROW, url: '/1' }, { id: 1, url: '/1' }],
     ['a renaming transform that the handler has run', Renamed, { key: 1 }, { key: 1 }],
   ])('sends only the listed fields of an output with %s', async (_name, output, result, sent) => {

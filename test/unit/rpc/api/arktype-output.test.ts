@@ -181,19 +181,8 @@ const modelOf = (toJSON: (fields: Record<string, unknown>) => object, fields: ob
   )
 const copied = modelOf((fields) => fields)
 
-class PrivateAccount {
-  #card = '1234'
-  get card(): string {
-    return this.#card
-  }
-  toJSON(): object {
-    return { card: this.#card, secret: 'hash' }
-  }
-}
-
 it.each<[string, StandardSchemaV1, unknown, unknown]>([
   ['copies its fields', Account, copied, account],
-  ['reads private fields', Account, new PrivateAccount(), account],
   ['is nested', type({ all: Account.array() }), { all: [copied] }, { all: [account] }],
   [
     'converts the models inside',
@@ -206,7 +195,25 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
     'masks the converted field',
     Account,
     modelOf(({ card }) => ({ card: `${String(card).slice(0, -1)}#` })),
-    { card: '*3#', role: 'user' },
+    { card: '*3#' },
+  ],
+  [
+    'masks a list that a pipe shortens',
+    type({ cards: type('string[]').pipe((cards) => cards.slice(0, 1)) }),
+    modelOf(({ cards }) => ({ cards: (cards as string[]).map((card) => `*${card.at(-1)}`) }), { cards: ['12', '34'] }),
+    { cards: ['*2'] },
+  ],
+  [
+    'filters a list whose items a morph masks',
+    type({ all: Account.array() }),
+    modelOf(({ all }) => ({ all: (all as object[]).slice(1) }), { all: [{ card: '0000' }, { card: '1234' }] }),
+    { all: [account] },
+  ],
+  [
+    'is lost in a pipe that spreads the model',
+    type({ card: 'string' }).pipe((row) => ({ ...row, paid: true })),
+    modelOf((fields) => fields, { card: '1234', pin: '0000' }),
+    { card: '1234', paid: true },
   ],
 ])('morphs and defaults apply to a model whose toJSON %s', async (_name, schema, value, expected) => {
   const { result, item } = await received(schema, value)
@@ -240,4 +247,19 @@ it.each<[string, StandardSchemaV1]>([
   expect(() => stream({ output: schema })).toThrow(problem)
   expect(() => defineService('users', { version: '1.0.0', errors: { TAKEN: schema } }, {})).toThrow(problem)
   expect(() => method({ input: schema })).not.toThrow()
+})
+
+it('calls toJSON about twice as often for a chain of models that is twice as long', async () => {
+  let calls = 0
+  const toJSON = (fields: object): object => {
+    calls++
+    return fields
+  }
+  const chain = (id: number): object => modelOf(toJSON, id === 1 ? { id } : { id, parent: chain(id - 1) })
+  const callsFor = async (length: number): Promise<number> => {
+    calls = 0
+    await received(type({ id: 'number', 'parent?': 'this' }), chain(length))
+    return calls
+  }
+  expect(await callsFor(12)).toBeLessThan(3 * (await callsFor(6)))
 })
