@@ -2,7 +2,7 @@
 import { linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { closeOnSignal, createNode } from '../../../src/index.js'
-import { keyedState } from '../../../src/keyed/index.js'
+import { type KeyedStore, keyedState } from '../../../src/keyed/index.js'
 import { Counters } from './counter-service.js'
 
 const [options = '{}', folder = ''] = process.argv.slice(2)
@@ -10,7 +10,7 @@ process.on('disconnect', () => process.exit(0))
 process.channel?.unref()
 const node = await createNode(JSON.parse(options))
 closeOnSignal(node)
-const counters = keyedState<{ count: number }>(node, Counters, {
+const store: KeyedStore = {
   load() {
     const version = Math.max(0, ...readdirSync(folder).map(Number).filter(Number.isInteger))
     return version === 0 ? undefined : JSON.parse(readFileSync(join(folder, `${version}`), 'utf8'))
@@ -28,7 +28,8 @@ const counters = keyedState<{ count: number }>(node, Counters, {
       rmSync(draft)
     }
   },
-})
+}
+const counters = keyedState<{ count: number }>(node, Counters, { store })
 await node.provide(Counters, {
   async raiseTo(id, count) {
     await counters.update(id, (state) => ({ count: Math.max(count, state?.count ?? 0) }))

@@ -91,8 +91,8 @@ serveRequests({
     return node.inspect().address
   },
   async serve(stateBytes) {
-    const load = async () => ({ state: newText(stateBytes), version: 1 })
-    const states = keyedState<string, number>(node, Documents, { load, save: async () => true })
+    const load = async () => ({ json: JSON.stringify(newText(stateBytes)), version: 1, shape: 0 })
+    const states = keyedState<string>(node, Documents, { store: { load, save: async () => true } })
     countKeys = () => states.stats().keys
     await node.subscribe('document.saved', store, { timeout: 120_000 })
     const fail = (): never => {

@@ -1,7 +1,7 @@
 /** `shoal/keyed` answers each mistake of its user with the value and the remedy. Virtual time. */
 import { runInNewContext } from 'node:vm'
 import { beforeEach, expect, it } from 'vitest'
-import { keyedState } from '../../../src/keyed/index.js'
+import { type KeyedStore, keyedState, memoryStore } from '../../../src/keyed/index.js'
 import { append, KeyedScene, type List, Lists } from '../../support/add-ons/keyed-scene.js'
 
 let scene: KeyedScene
@@ -15,7 +15,6 @@ const circular: Record<string, unknown> = {}
 circular['parent'] = circular
 
 it.each<[string, object, string]>([
-  ['no save', { save: undefined }, 'save must be a function, got undefined'],
   ['a misspelt name', { maxage: 1 }, "Did you mean 'maxAge'?"],
   ['a duration as text', { maxAge: '2s' }, "maxAge must be 0 or more ms, or Infinity for no limit, got '2s'"],
   ['an empty queue', { maxQueued: 0 }, 'maxQueued must be a whole number from 1, got 0'],
@@ -23,21 +22,23 @@ it.each<[string, object, string]>([
   await expect(scene.startServer(options)).rejects.toThrow(message)
 })
 
-it('accepts an instance of a class with its own fields as the options', async () => {
+it('accepts an instance of a class with its own fields as the store', async () => {
   class ListStore {
-    readonly database = scene
-    readonly save = scene.save
+    readonly #rows = memoryStore()
     load(key: string) {
-      return this.database.load(key)
+      return this.#rows.load(key)
+    }
+    save(...args: Parameters<KeyedStore['save']>) {
+      return this.#rows.save(...args)
     }
   }
-  const lists = keyedState<List>(await net.node(), Lists, new ListStore())
+  const lists = keyedState<List>(await net.node(), Lists, { store: new ListStore() })
   expect(await net.run(lists.update('k', append('a')))).toEqual(['a'])
 })
 
 it('refuses a wrong node, service, key or change', async () => {
   const { node, lists } = await scene.startServer()
-  const options = { load: scene.load, save: scene.save }
+  const options = { store: memoryStore() }
   expect(() => keyedState(Promise.resolve(node) as never, Lists, options)).toThrow('await createNode()')
   expect(() => keyedState(node, 'lists' as never, options)).toThrow("got 'lists'; pass the result of defineService()")
   await expect(lists.get(Number.NaN)).rejects.toThrow('key must be a string or a finite number, got NaN')
@@ -71,8 +72,7 @@ it('a change that calls update fails, and stores nothing', async () => {
 })
 
 it.each<[string, object, string]>([
-  ['load returns all rows', { load: () => [] }, "load returned an array without 'state'; return one row"],
-  ['the version is a string', { load: () => ({ state: [], version: '1' }) }, "got '1'; convert it with Number("],
+  ['the version is a string', { load: () => ({ state: [], version: '1' }) }, "invalid 'version' of type string"],
   ['save returns null', { save: () => null }, 'save returned null; return 1 or true'],
   ['save writes two rows', { save: () => 2 }, 'save returned 2'],
   ['save cannot insert', { save: () => 0n }, 'save must insert the row'],
@@ -82,11 +82,6 @@ it.each<[string, object, string]>([
   const results = await net.run(Promise.allSettled(['a', 'b'].map((item) => lists.update('k', append(item)))))
   expect(results).toMatchObject(Array(2).fill({ reason: { message: expect.stringContaining(message) } }))
   expect(lists.stats().saves).toBeLessThanOrEqual(1)
-})
-
-it('a read fails if load returns state that is not plain data', async () => {
-  const { lists } = await scene.startServer({ load: async () => ({ state: [new Date()], version: 1 }) })
-  await expect(net.run(lists.get('k'))).rejects.toThrow('state.0 is an instance of Date')
 })
 
 it('a version that decreases fails once, so that a restored backup works', async () => {

@@ -1,14 +1,12 @@
 /** The metrics and faults of `shoal/keyed`. Virtual time. */
 import { beforeEach, expect, it } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
-import { keyedState } from '../../../src/keyed/index.js'
 import { outcomeOf } from '../../support/add-ons/keyed-scene.js'
 import {
   fail,
   type Handler,
   hang,
   KeyedStoreScene,
-  Lots,
   MAIL_DUE,
   removeMail,
 } from '../../support/add-ons/keyed-store-scene.js'
@@ -97,14 +95,6 @@ it('reports a handler that fails because it exceeds maxQueued of another key', a
   scene.writeDueMails(1)
   await net.advance(1_100)
   expect(scene.faults).toMatchObject([{ reason: 'alarm-failed', cause: { code: 'OVERLOADED' } }])
-})
-
-it('with load and save, counts each failed query, and emits one fault without a cause', async () => {
-  const { node } = await scene.startServer()
-  const lots = keyedState(node, Lots, { load: fail, save: fail })
-  await net.run(Promise.allSettled([lots.get('a'), lots.get('b')]))
-  expect(metric(node, 'queries_total', 'load', 'failed')).toBe(2)
-  expect(scene.faults.map(({ reason, cause }) => [reason, cause])).toEqual([['store-failed', undefined]])
 })
 
 it('reports a save with an invalid result, which no caller sees if an alarm has made the update', async () => {

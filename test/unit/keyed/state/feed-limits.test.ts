@@ -17,22 +17,15 @@ it('refuses a feed beyond maxFeeds with the remedy, and accepts one again after 
   expect(await scene.outcomes([lists.watch('c').next(), lists.update('a', append(1))])).toEqual(['ok', 'ok'])
 })
 
-it('limits the feeds to 4,000 by default only with a store, and applies maxFeeds of a class with load and save', async () => {
+it('limits the feeds to 4,000 by default', async () => {
   const scene = new KeyedScene()
-  const { node, lists } = await scene.startServer()
-  class Repository {
-    load = scene.load
-    save = scene.save
-    maxFeeds = 3
-  }
+  const { node } = await scene.startServer()
   const states = [
     keyedState<List>(node, Lists, { store: memoryStore() }),
     keyedState<List>(node, Lists, { store: memoryStore(), maxFeeds: Number.POSITIVE_INFINITY }),
-    lists,
-    keyedState(node, Lists, new Repository()),
   ]
   for (const state of states) await scene.outcomes(range(4_001).map(() => state.watch('a').next()))
-  expect(states.map((state) => state.stats().feeds)).toEqual([4_000, 4_001, 4_001, 3])
+  expect(states.map((state) => state.stats().feeds)).toEqual([4_000, 4_001])
 })
 
 async function watchKeys(loadMs: number) {

@@ -5,7 +5,8 @@ import { append, KeyedScene } from '../../../support/add-ons/keyed-scene.js'
 import { MIB } from '../../../support/budgets.js'
 import { assumeHeapLimit } from '../../../support/heap-limit.js'
 
-const STATE = ['n'.repeat(MIB / 4)]
+/** A cached key takes a quarter of a MiB, because it has both the state and its JSON text. */
+const STATE = ['n'.repeat(MIB / 8)]
 
 let scene: KeyedScene
 beforeEach(() => {

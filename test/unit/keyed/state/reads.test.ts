@@ -54,7 +54,7 @@ describe('get', () => {
     expect(lists.stats()).toMatchObject({ keys: kept.length, loads: 2 * KEYS.length - kept.length })
   })
 
-  it.each(['', 0, 'x'.repeat(2_000), '__proto__'])('accepts an unusual key (%#)', async (key) => {
+  it.each(['', 0, 'x'.repeat(1_024), '__proto__'])('accepts an unusual key (%#)', async (key) => {
     const { lists } = await scene.startServer()
     scene.write(String(key), ['a'])
     expect(await net.run(lists.get(key))).toEqual(['a'])

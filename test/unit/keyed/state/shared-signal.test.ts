@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
 import { defineService, method } from '../../../../src/index.js'
-import { keyedState } from '../../../../src/keyed/index.js'
+import { keyedState, memoryStore } from '../../../../src/keyed/index.js'
 import { createTestNetwork } from '../../../../src/testing/index.js'
 
 it('feeds that share a signal add one listener to it, and all remaining feeds fail when it is aborted', async () => {
@@ -14,7 +14,7 @@ it('feeds that share a signal add one listener to it, and all remaining feeds fa
     { version: '1.0.0' },
     { get: method<[id: number], number | undefined>({ key: (id) => id }) },
   )
-  const prices = keyedState<number, number>(node, Prices, { load: () => undefined, save: () => true })
+  const prices = keyedState<number>(node, Prices, { store: memoryStore() })
   await net.run(node.provide(Prices, { get: (id) => prices.get(id) }))
   const controller = new AbortController()
   const { signal } = controller
