@@ -2,10 +2,8 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { postgresStore } from '../../src/keyed/index.js'
 import { keepBidding } from './bots.js'
 import { LOTS } from './contract.js'
-import { openPool, TABLE } from './store.js'
 
 const INSTANCES = 3
 const HELP = `Type a command, and watch the page:
@@ -68,17 +66,8 @@ function kill(name: string): void {
   else console.log(`No auction process is named '${name}'. Running: ${auctionNames().join(', ') || 'none'}`)
 }
 
-const { DATABASE_URL } = process.env
-console.log(`Starting the auction with ${DATABASE_URL ? 'the database in DATABASE_URL' : 'an embedded database'}`)
-if (DATABASE_URL) {
-  const pool = openPool(DATABASE_URL)
-  await pool
-    .query(postgresStore(pool, TABLE).schema)
-    .catch((error) => fail(`${error.message || error.code}. Correct or unset DATABASE_URL.`))
-  await pool.end()
-}
+console.log(`Starting the auction on ${process.env['DATABASE_URL'] ? 'the database in DATABASE_URL' : 'SQLite'}`)
 const { address: seed, url } = await start('gateway.ts', 'gateway')
-if (!DATABASE_URL) await start('database.ts', 'database', seed)
 await Promise.all(Array.from({ length: INSTANCES }, () => startAuction(seed)))
 if (!process.argv.includes('--no-bots')) for (const lot of LOTS) void keepBidding(`${url}/lots/${lot}`)
 console.log(`\nOpen ${url} in two browser windows.\n\n${HELP}\n`)

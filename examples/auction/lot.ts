@@ -3,8 +3,10 @@ import { withAlarms } from '../../src/keyed/index.js'
 import { Auction, type Bid, type LotView } from './contract.js'
 
 export type Lot = Pick<LotView, 'round' | 'bids' | 'isSold' | 'winners'> & {
-  $alarms: { close?: number; announce?: number; reopen?: number }
+  $alarms: { close?: number; reopen?: number }
 }
+
+export const TABLE = 'harbour_lots'
 
 /** Each save writes the whole lot, so the state must stay small. */
 const MAX_BIDS = 1_000
@@ -15,7 +17,6 @@ export const NEW_LOT: Lot = { round: 1, bids: [], isSold: false, winners: [], $a
 
 /** The first bid of a round sets the deadline. */
 export function withBid(lot: Lot, bid: Bid, now: number, roundMs: number): Lot {
-  if ([...lot.bids, ...lot.winners].some(({ id }) => id === bid.id)) return lot // An earlier attempt has stored this bid.
   const highest = lot.bids.at(-1)?.price ?? 0
   const close = lot.$alarms.close ?? now + roundMs
   // An alarm can be late, so the deadline is also checked here.
@@ -25,14 +26,9 @@ export function withBid(lot: Lot, bid: Bid, now: number, roundMs: number): Lot {
   return withAlarms({ ...lot, bids: [...lot.bids, bid] }, { close })
 }
 
-/** One save stores the sale together with its alarm, so no crash can lose the announcement. */
-export function sold(lot: Lot): Lot {
-  return withAlarms({ ...lot, isSold: true }, { close: undefined, announce: 0 })
-}
-
-export function announced(lot: Lot, now: number): Lot {
+export function sold(lot: Lot, now: number): Lot {
   const winners = [...lot.winners, ...lot.bids.slice(-1)].slice(-MAX_WINNERS)
-  return withAlarms({ ...lot, winners }, { announce: undefined, reopen: now + BREAK_MS })
+  return withAlarms({ ...lot, isSold: true, winners }, { close: undefined, reopen: now + BREAK_MS })
 }
 
 export function reopened(lot: Lot): Lot {

@@ -1,13 +1,14 @@
-/** Runs `examples/auction` with its embedded database, and in Chromium with a PostgreSQL server. */
+/** Runs `examples/auction` on SQLite, and in Chromium with a PostgreSQL server. */
 import { randomUUID } from 'node:crypto'
+import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
 import { type Bid, LOTS } from '../../../examples/auction/contract.js'
-import { NEW_LOT, sold, withBid } from '../../../examples/auction/lot.js'
-import { TABLE } from '../../../examples/auction/store.js'
+import { NEW_LOT, sold, TABLE, withBid } from '../../../examples/auction/lot.js'
 import { Browser } from '../../support/cli/browser.js'
 import { type RunningAuction, startAuction } from '../../support/docs/example-auction.js'
 import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.js'
+import { temporaryFolder } from '../../support/temporary-file.js'
 import { pause } from '../../support/until.js'
 
 /** The lot that the page selects at first. */
@@ -96,18 +97,17 @@ async function openPage(auction: RunningAuction) {
   }
 }
 
-it('a lot rejects new bids from its deadline on, even if its alarm is late, but confirms a repeated bid', () => {
-  const first = bidOf(1)
+it('a lot rejects new bids from its deadline on, even if its alarm is late', () => {
   const start = Date.UTC(2030, 0)
-  const lot = withBid(withBid(NEW_LOT, first, start, 100), bidOf(2), start + 99, 100)
-  for (const closed of [lot, sold(lot)]) {
+  const lot = withBid(withBid(NEW_LOT, bidOf(1), start, 100), bidOf(2), start + 99, 100)
+  for (const closed of [lot, sold(lot, start)]) {
     expect(() => withBid(closed, bidOf(3), start + 100, 100)).toThrow('Round 1 is closed.')
-    expect(withBid(closed, first, start + 100, 100)).toBe(closed)
   }
 })
 
-it('the auction with the embedded database ignores exported variables, checks bids and keeps them through a kill', async () => {
-  const auction = await startAuction('')
+it('the auction on SQLite ignores exported variables, checks bids and keeps them through a kill and a restart', async () => {
+  const database = { DATABASE_FILE: join(temporaryFolder(), 'auction.db') }
+  const auction = await startAuction(database)
   await auction.until('a bot has bid', async () => (await auction.get(LOT)).bids.length > 0)
   const bid = bidOf(1_000_000)
   expect(await auction.bid(LOT, bid)).toBe(204)
@@ -126,7 +126,13 @@ it('the auction with the embedded database ignores exported variables, checks bi
     return found.length > 0 && found
   })
   expect(copies).toEqual([bid])
+  expect(await auction.bid(LOT, { ...bid, price: 2_000_000 })).toBe(422)
   expect(await auction.quit()).toBe(0)
+
+  const restarted = await startAuction(database, '--no-bots')
+  expect(await restarted.bid(LOT, bid)).toBe(204)
+  expect((await restarted.get(LOT)).bids.filter(({ id }) => id === bid.id)).toEqual([bid])
+  expect(await restarted.quit()).toBe(0)
 })
 
 it.skipIf(POSTGRES_MISSING ?? Browser.isMissing())(
@@ -135,7 +141,7 @@ it.skipIf(POSTGRES_MISSING ?? Browser.isMissing())(
     const url = await freshDatabase()
     const storedBids = async (lot: string): Promise<Bid[]> =>
       JSON.parse((await queryRows(url, `SELECT state FROM ${TABLE} WHERE id = '${lot}'`))[0]!).bids
-    const auction = await startAuction(url, '--no-bots')
+    const auction = await startAuction({ DATABASE_URL: url }, '--no-bots')
     const pages = [await openPage(auction), await openPage(auction)] as const
     await pages[0].bid(MARKUP, 50, 'Your bid of $50 was accepted.')
     await pages[1].bid('Grace', 50, 'Bid more than $50.')
@@ -177,6 +183,7 @@ it.skipIf(POSTGRES_MISSING ?? Browser.isMissing())(
       expect(await page.texts('#winners li')).toEqual(['Grace$5,000'])
     }
     expect(await auction.bid(LOT, bidOf(6_000))).toBe(409)
+    expect(await auction.bid(LOT, accepted[0]![1]!)).toBe(204) // A late repeat gets its first answer.
     await pages[0].bid('Ada', 10, 'Your bid of $10 was accepted.')
 
     expect(await auction.quit()).toBe(0)

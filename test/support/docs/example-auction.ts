@@ -24,14 +24,18 @@ export interface RunningAuction {
   quit(): Promise<number | null>
 }
 
-/** An empty `databaseUrl` selects the embedded database. A round lasts an hour, so no lot closes by itself. */
-export async function startAuction(databaseUrl: string, ...flags: string[]): Promise<RunningAuction> {
+/** A round lasts an hour, so no lot closes by itself. */
+export async function startAuction(
+  database: { DATABASE_URL: string } | { DATABASE_FILE: string },
+  ...flags: string[]
+): Promise<RunningAuction> {
   const demo = spawn('npm', ['run', '--silent', 'demo:auction', '--', ...flags], {
     cwd: join(import.meta.dirname, '../../..'),
     env: {
       ...process.env,
       ...EXPORTED,
-      DATABASE_URL: databaseUrl,
+      DATABASE_URL: '',
+      ...database,
       PORT: String(await freePort()),
       ROUND_SECONDS: '3600',
     },
