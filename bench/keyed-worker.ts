@@ -1,11 +1,18 @@
 /** The worker program of the `keyed` suite. It runs either a server or its caller. A server needs `--expose-gc`. */
-import { hash } from 'node:crypto'
 import { createRequire } from 'node:module'
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Pool, PoolClient } from 'pg'
 import { serveRequests } from '../harness/serve-requests.js'
 import { createNode, defineService, method } from '../src/index.js'
-import { type KeyedState, keyedState, postgresStore, type Stored, withAlarms } from '../src/keyed/index.js'
+import {
+  type KeyedState,
+  type KeyedStore,
+  keyedState,
+  postgresStore,
+  sqliteStore,
+  withAlarms,
+} from '../src/keyed/index.js'
 import type { AttemptStore } from '../src/keyed/stores/store.js'
 
 export type Handler = 'keyedState' | 'Map' | 'asyncMap' | 'stateless'
@@ -22,7 +29,7 @@ export interface Workload {
 
 export type StoreOptions = Partial<Record<'trackAttempts' | 'batchLoads', boolean>>
 
-type Database = Parameters<typeof postgresStore>[0]
+export type StoreKind = 'sqliteStore' | 'URL' | 'pool' | 'pool with batchLoads'
 
 interface Turn {
   readonly calls: number
@@ -55,8 +62,9 @@ const node = await createNode({
   bind: '127.0.0.1:0',
   seeds: process.argv.slice(2),
 })
-let pool: Pool
+let sharedPool: Pool | undefined
 let served: KeyedState<Document>
+let isBacklogProvided = false
 let cached: KeyedState<Document>
 let keys: string[]
 let secondInstance: { stop(): Promise<unknown> }
@@ -75,18 +83,18 @@ function provideKeyed(documents: KeyedState<Document>) {
 }
 
 function withoutDatabase(maxKeys: number): KeyedState<Document> {
-  const load = () => ({ state: { count: 0 }, version: 1 })
-  return keyedState(node, SERVICES.keyedState, { load, save: () => true, maxAge: Number.POSITIVE_INFINITY, maxKeys })
+  const store = { load: () => ({ json: '{"count":0}', version: 1, shape: 0 }), save: () => true }
+  return keyedState<Document>(node, SERVICES.keyedState, { store, maxAge: Number.POSITIVE_INFINITY, maxKeys })
 }
 
-/** Makes `pg` prepare each statement, as the hand-written handlers do. */
-function preparingPool(): Database {
-  const nameOf = (text: string): string => hash('sha1', text)
-  return { query: (text, values) => pool.query({ name: nameOf(text), text, values }) }
+function poolOf(connectionString: string): Pool {
+  // pg requires modules at run time, which fails in an ESM bundle.
+  const pg: typeof import('pg') = createRequire(import.meta.url)('pg')
+  sharedPool ??= new pg.Pool({ connectionString, max: POOL_SIZE })
+  return sharedPool
 }
 
-function withPostgresStore(database: Database, table: string, options: StoreOptions): KeyedState<Document> {
-  const store: ReturnType<typeof postgresStore> & Partial<AttemptStore> = postgresStore(database, table, options)
+function withStore(store: KeyedStore & Partial<AttemptStore>): KeyedState<Document> {
   const { recordAttempts } = store
   if (recordAttempts !== undefined)
     store.recordAttempts = (begun, ended, now) => {
@@ -115,34 +123,45 @@ const handlers = {
   address: (): string => node.address,
   cpuUsage: (): NodeJS.CpuUsage => process.cpuUsage(),
 
-  /** Provides `keyedState` and `stateless`. The suite inserts all rows in advance. */
-  async serveDatabase(
-    connectionString: string,
-    table: string,
-    store: 'postgresStore' | 'batchLoads' | 'prepared' | 'hand-written',
-  ): Promise<void> {
-    // pg requires modules at run time, which fails in an ESM bundle.
-    const pg: typeof import('pg') = createRequire(import.meta.url)('pg')
-    pool = new pg.Pool({ connectionString, max: POOL_SIZE })
+  async serveStore(kind: StoreKind, location: string, table: string): Promise<void> {
+    const store =
+      kind === 'sqliteStore'
+        ? sqliteStore(location, table)
+        : kind === 'URL'
+          ? postgresStore(location, table)
+          : postgresStore(poolOf(location), table, { batchLoads: kind === 'pool with batchLoads' })
+    await provideKeyed(withStore(store))
+  },
+
+  /** Provides `stateless`, which syncs each commit as `sqliteStore` does. */
+  async serveSqliteQueries(path: string, table: string): Promise<void> {
+    const database = new DatabaseSync(path, { timeout: 5_000 })
+    database.exec('PRAGMA synchronous = FULL; PRAGMA fullfsync = ON')
+    const select = database.prepare(`SELECT state FROM ${table} WHERE id = ?`)
+    const write = database.prepare(`UPDATE ${table} SET state = ? WHERE id = ?`)
+    const read = (key: string): Document => JSON.parse(String(select.get(key)?.['state']))
+    await node.provide(SERVICES.stateless, {
+      get: read,
+      add(key) {
+        database.exec('BEGIN IMMEDIATE')
+        const next = incremented(read(key))
+        write.run(JSON.stringify(next), key)
+        database.exec('COMMIT')
+        return next.count
+      },
+    })
+  },
+
+  /** Provides `stateless`. */
+  async servePostgresQueries(url: string, table: string): Promise<void> {
+    const pool = poolOf(url)
     const statements = {
       read: `SELECT state FROM ${table} WHERE id = $1`,
       lock: `SELECT state FROM ${table} WHERE id = $1 FOR UPDATE`,
       write: `UPDATE ${table} SET state = $2 WHERE id = $1`,
-      load: `SELECT state, version::integer FROM ${table} WHERE id = $1`,
-      save: `UPDATE ${table} SET state = $2, version = $3 WHERE id = $1 AND version = $3::bigint - 1`,
     }
     const query = (client: Pool | PoolClient, name: keyof typeof statements, ...values: unknown[]) =>
-      client.query<Stored<Document>>({ name, text: statements[name], values })
-    await provideKeyed(
-      store !== 'hand-written'
-        ? withPostgresStore(store === 'prepared' ? preparingPool() : pool, table, {
-            batchLoads: store === 'batchLoads',
-          })
-        : keyedState<Document>(node, SERVICES.keyedState, {
-            load: async (key) => (await query(pool, 'load', key)).rows[0],
-            save: async (key, { state, version }) => (await query(pool, 'save', key, state, version)).rowCount,
-          }),
-    )
+      client.query<{ state: Document }>({ name, text: statements[name], values })
     await node.provide(SERVICES.stateless, {
       get: async (key) => (await query(pool, 'read', key)).rows[0]?.state,
       async add(key) {
@@ -163,9 +182,11 @@ const handlers = {
   },
 
   /** Serves another table with a new `keyedState`, whose first scan finds the backlog, as after a restart. */
-  serveBacklog(table: string, options: StoreOptions): void {
+  async serveBacklog(url: string, table: string, options: StoreOptions): Promise<void> {
     alarms = { handled: 0, recorded: 0, lastAt: performance.now() }
-    served = withPostgresStore(pool, table, options)
+    served = withStore(postgresStore(poolOf(url), table, options))
+    if (!isBacklogProvided) await provideKeyed(served)
+    isBacklogProvided = true
   },
 
   /** The duration begins with the first alarm, because the wait for a poll would weigh more in a small backlog. */

@@ -38,6 +38,8 @@ async function make(source: string, folder: string): Promise<void> {
     target: 'node26',
     // These packages require modules at run time, which fails in an ESM bundle.
     external: [/^@opentelemetry/, /^@nestjs/, 'reflect-metadata', 'pg'],
+    // `node:sqlite` has no name without its prefix.
+    removeNodeProtocol: false,
     splitting: false,
     silent: true,
     clean: false,

@@ -9,6 +9,7 @@ export type ProgramName =
   | 'socket-io-worker'
   | 'nestjs-worker'
   | 'keyed-worker'
+  | 'durable-worker'
   | 'viewers-worker'
   | 'sizing-worker'
   | 'library'

@@ -1,14 +1,9 @@
 /** The part of the `keyed` suite that measures how long a server needs for a backlog of due alarms, while it is called. */
-import type { Pool } from 'pg'
-import type { ManagedProcess } from '../../harness/process.js'
 import { postgresStore } from '../../src/keyed/index.js'
-import type { KeyedRequests, StoreOptions, Workload } from '../keyed-worker.js'
+import type { StoreOptions, Workload } from '../keyed-worker.js'
 import type { Bench } from '../lib/suite.js'
-
-export interface Pair {
-  readonly server: ManagedProcess<KeyedRequests>
-  readonly caller: ManagedProcess<KeyedRequests>
-}
+import type { Postgres } from './keyed-databases.js'
+import type { Pair } from './keyed-rounds.js'
 
 const SIZES = {
   normal: { warmUp: 2_000, small: 10_000, large: 100_000, turnsWithoutBacklog: 40 },
@@ -28,8 +23,8 @@ const TITLE = 'A backlog of due alarms in PostgreSQL'
 /** Each store drains three backlogs, and one step measures the calls alone. */
 export const BACKLOG_STEPS: number = 3 * (1 + TRACKED.length) + 1
 
-/** `newTable` names a table that is dropped at the end of the suite. */
-export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, newTable: () => string): Promise<void> {
+export async function measureBacklogs(bench: Bench, pair: Pair, postgres: Postgres): Promise<void> {
+  const { pool: database, location, newTable } = postgres
   const { warmUp, small, large, turnsWithoutBacklog } = bench.options.quick ? SIZES.quick : SIZES.normal
 
   async function run(size: number, options: StoreOptions): Promise<BacklogResult> {
@@ -39,7 +34,7 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
       INSERT INTO ${table} (id, state, version, shoal_due, shoal_alarms)
       SELECT 'due-${size}-' || n, '{"count":0,"$alarms":{"add":0}}', 1, 0, '{"add":0}' FROM generate_series(1, ${size}) n;
       ANALYZE ${table}`)
-    await pair.server.request('serveBacklog', table, options)
+    await pair.server.request('serveBacklog', location, table, options)
     const result = await callUntilHandled(pair, size)
     const { rowCount } = await database.query(
       `SELECT FROM ${table} WHERE id LIKE 'due-%' AND state->>'count' = '1' AND shoal_due IS NULL`,
@@ -59,7 +54,7 @@ export async function measureBacklogs(bench: Bench, pair: Pair, database: Pool, 
     bench.step('updates without a backlog')
     const table = newTable()
     await database.query(postgresStore(database, table).schema)
-    await pair.server.request('serveBacklog', table, UNTRACKED)
+    await pair.server.request('serveBacklog', location, table, UNTRACKED)
     const callRates: number[] = []
     while (callRates.length < turnsWithoutBacklog)
       callRates.push((await pair.caller.request('send', 'keyedState', CALLS, TURN_MS, 'call-0-')).perSecond)

@@ -20,10 +20,16 @@ async function run(url: string): Promise<Result> {
   return result
 }
 
-it('the keyed suite measures keys in memory without DATABASE_URL, and says what is missing', async () => {
+it('the keyed suite measures keys in memory and in SQLite without DATABASE_URL, and says what is missing', async () => {
   const { figures, suites } = await run('')
   const titles = tablesOf(figures, 'keyed').map(({ title }) => title)
-  expect(titles).toEqual(['Warm get, 64 in flight', 'Ten times the keys', 'A second instance starts'])
+  expect(titles).toEqual([
+    'Warm get, 64 in flight',
+    'Ten times the keys',
+    'A second instance starts',
+    'Documents of 2 KB in SQLite, 64 in flight',
+    'Durable updates in SQLite, 64 in flight',
+  ])
   expect(suites[0]?.notes.join()).toContain('NOT MEASURED: set DATABASE_URL')
 })
 
@@ -37,9 +43,8 @@ it('the keyed suite measures handlers, stores and backlogs on PostgreSQL, prints
   const listTables = async () => (await database.query('SELECT relname FROM pg_stat_user_tables ORDER BY 1')).rows
   const tables = await listTables()
   const { figures, suites } = await run(url)
-  expect(figures.filter(({ column }) => column === 'stateless')).toHaveLength(6)
-  expect(figures.filter(({ column }) => column === 'without')).toHaveLength(3)
-  expect(figures.filter(({ column }) => column === 'hand-written')).toHaveLength(6)
+  expect(figures.filter(({ column }) => column === 'stateless')).toHaveLength(12)
+  expect(figures.filter(({ column }) => column === 'hand-written')).toHaveLength(8)
   expect(figures.filter(({ column }) => column === 'drain rate')).toHaveLength(6)
   expect(figures.filter(({ column }) => column === 'concurrent updates').map(({ row }) => row)).toContain('0 alarms')
   expect(suites[0]?.notes.join()).toMatch(/1000 alarms, trackAttempts: \d+ attempts were recorded/)
