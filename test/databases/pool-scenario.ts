@@ -26,7 +26,7 @@ function blockOf(guide: string, result = ''): string {
 }
 
 const POOL = blockOf('databases')
-const STORE = blockOf('keyed-state', 'store')
+const STORE = blockOf('../reference/keyed-state', 'store')
 /** As a reader would, the program uses the general pool unless the text asks for a separate pool. */
 const asksForSeparatePool = (guide: string, heading: string) => recipeText(guide, heading).includes('separate pool')
 /** Longer than a statement and its `ROLLBACK` can wait together. */
@@ -102,7 +102,7 @@ export async function expectToSurvive(subject: Subject, failure: string): Promis
   const proxy = await startProxy(server.socket)
   const outbox = recipeText('outbox', 'CREATE TABLE outbox').replace(/INTEGER PRIMARY.*in PostgreSQL: (.*)/, '$1,')
   await server.query(`CREATE ROLE shop LOGIN; GRANT CREATE ON SCHEMA public TO shop;
-    ${recipeText('keyed-state', 'ALTER ROLE shop')} SET ROLE shop;
+    ${recipeText('../reference/keyed-state', 'ALTER ROLE shop')} SET ROLE shop;
     CREATE TABLE notes (id text); CREATE TABLE orders (id text); ${outbox} ${STALLS}`)
 
   const owner = new ProcessOwner()
@@ -113,7 +113,7 @@ export async function expectToSurvive(subject: Subject, failure: string): Promis
   const closing = (/release\(true\) (.*)/.exec(subject)?.[1] ?? 'never') as Closing
   await program.request('openPool', { code: POOL }, closing)
   if (subject === 'the store') {
-    const isShared = !asksForSeparatePool('keyed-state', '## Saving in PostgreSQL')
+    const isShared = !asksForSeparatePool('../reference/keyed-state', '### Your own pool')
     await program.request('openStore', { code: STORE, isShared })
   }
   if (subject === 'the outbox relay') {

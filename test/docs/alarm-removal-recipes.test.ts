@@ -40,25 +40,7 @@ interface Row {
   readonly mistakes: Record<string, [correct: string | RegExp, naive: string, timing: Timing]>
 }
 
-const [AUCTION = ''] = recipeText('keyed-state', 'const lots = keyedState<Lot>').split('await node.provide')
-const INDEX = recipeText('keyed-state', 'const pages = ')
-const IS_INDEXED = 'isIndexed(page) ? undefined : now'
-
-/** The second call gives a page this text, or deletes the page. The receiver ignores older revisions. */
-function indexTrial(lastText: string | null): Trial {
-  const index = new Map<string, { text: string | null; revision: number }>()
-  return {
-    setUp(code, { scope, work }) {
-      async function indexPage(id: string, text: string | null, revision: number): Promise<void> {
-        await work()
-        if (revision > (index.get(id)?.revision ?? 0)) index.set(id, { text, revision })
-      }
-      const edit = runCode(code, 'edit', { ...scope, indexPage })
-      return (key, value) => edit(key, value === 1 ? 'draft' : lastText)
-    },
-    isWorkDone: (key, saved) => index.get(key)?.text === lastText && (saved === undefined) === (lastText === null),
-  }
-}
+const [AUCTION = ''] = recipeText('keyed-state', 'const lots = keyedState<Lot>').split('const bid = ')
 
 const ROWS: Row[] = [
   {
@@ -128,58 +110,6 @@ const ROWS: Row[] = [
     },
     mistakes: { 'does not check isDue': ['!isDue(lot)', 'false', 'finishes first'] },
   },
-  {
-    name: 'work after every change',
-    code: INDEX,
-    createTrial: () => indexTrial('final'),
-    mistakes: {
-      'checks isDue instead of the revision': [
-        /\{ update \}(.*)isIndexed\(page\) \? undefined : now/s,
-        '{ update, isDue }$1isDue(page) ? undefined : page.$$alarms.index',
-        'finishes first',
-      ],
-    },
-  },
-  {
-    name: 'delayed work after every change',
-    code: INDEX.replace('{ index: 0 }', '{ index: node.clock.wallTime() + 200 }'),
-    createTrial: () => indexTrial('final'),
-    mistakes: { 'always removes the alarm': [IS_INDEXED, 'undefined', 'finishes first'] },
-  },
-  {
-    name: 'work after a deletion',
-    code: INDEX,
-    createTrial: () => indexTrial(null),
-    mistakes: {
-      'deletes the key without marking it': [
-        '  pages.update(',
-        'text === null ? pages.delete(id) : pages.update(',
-        'finishes first',
-      ],
-    },
-  },
-  {
-    name: 'a list of items',
-    code: recipeText('../reference/keyed-state', 'const outboxes = '),
-    createTrial() {
-      const delivered = new Set<string>()
-      return {
-        setUp(code, { scope, work }) {
-          async function deliver(messages: { id: string }[]): Promise<void> {
-            await work()
-            for (const { id } of messages) delivered.add(id)
-          }
-          const enqueue = runCode(code, 'enqueue', { ...scope, deliver })
-          return (key, value) => enqueue(key, { id: `${key}/${value}`, text: '' })
-        },
-        isWorkDone: (key) => delivered.has(`${key}/1`) && delivered.has(`${key}/2`),
-      }
-    },
-    mistakes: {
-      'removes the items by position': [/messages\.filter.*/, 'messages.slice(batch.length)', 'finishes first'],
-      'removes the alarm although items are left': ['left.length === 0', 'true', 'finishes first'],
-    },
-  },
 ]
 
 /** Returns the keys whose work was lost, whose alarm remains, and whose handler ran on two instances at once. */
@@ -201,8 +131,7 @@ async function deploy(trial: Trial, code: string, timing: Timing) {
     (handlerMs: number): Release =>
     (node: ShoalNode, store: KeyedStore) => {
       const scope = {
-        ...{ node, store, withAlarms, memoryStore: () => store },
-        ...{ Auction: Service, Pages: Service, Outboxes: Service },
+        ...{ node, store, withAlarms, Auction: Service },
         keyedState(_node: unknown, _contract: unknown, options: { alarms: Record<string, AlarmHandler<object>> }) {
           const alarms = Object.fromEntries(
             Object.entries(options.alarms).map(([name, each]) => [name, observed(each)]),

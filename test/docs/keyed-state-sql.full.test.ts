@@ -1,8 +1,10 @@
 /** Runs the SQL of the guide and the reference of "State by key" on PGlite, an embedded PostgreSQL. */
 import { PGlite } from '@electric-sql/pglite'
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
-import { postgresStore } from '../../src/keyed/index.js'
-import type { AttemptStore } from '../../src/keyed/stores/store.js'
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
+import { defineService } from '../../src/index.js'
+import { type KeyedStore, keyedState, memoryStore, postgresStore } from '../../src/keyed/index.js'
+import type { AttemptStore, SavedRow } from '../../src/keyed/stores/store.js'
+import { createTestNetwork } from '../../src/testing/index.js'
 import { recipeText } from '../support/docs/recipe.js'
 
 const REFERENCE = '../reference/keyed-state'
@@ -63,21 +65,36 @@ it('the listed rights let another role record attempts', async () => {
   expect(await beginAttempt('lamp', 0)).toEqual([])
 })
 
-it.each([
-  ['half a surrogate pair', '🍣'.slice(0, 1)],
-  ['a NUL character', '\0'],
-])('the expression for fields reads and indexes a table in which a row has %s', async (_text, note) => {
-  await save('lamp', { winner: 'ada', note: '🍕 \\u0000 \\ud8' })
-  await save('vase', { winner: 'bob', note })
-  await expect(database.query("SELECT id FROM lots WHERE state->>'winner' = 'ada'")).rejects.toThrow()
-  const [expression] = recipeText(REFERENCE, 'regexp_replace').split(' = $1')
-  expect(await rowsOf('SELECT id FROM lots\nWHERE regexp_replace', ['ada'])).toEqual([{ id: 'lamp' }])
-  await database.exec(`CREATE INDEX ON lots ((${expression}))`)
-  expect(await rowsOf('SELECT id FROM lots\nWHERE regexp_replace', ['bob'])).toEqual([{ id: 'vase' }])
+it('the statement for old IDs removes receipts from before its date, and the condition for states skips the others', async () => {
+  const net = createTestNetwork()
+  onTestFinished(() => net.close())
+  const rows = memoryStore()
+  const node = await net.node()
+  const Wallets = defineService('wallets', { version: '1.0.0' }, {})
+  const saved = new Map<string, SavedRow>()
+  const save: KeyedStore['save'] = async (key, next, previous) => {
+    const count = await rows.save(key, next, previous)
+    if (count) saved.set(key, next)
+    return count
+  }
+  const wallets = keyedState<number>(node, Wallets, { store: { ...rows, save } })
+  await net.run(node.provide(Wallets, {}))
+  for (const batch of ['old', 'new']) {
+    for (let index = 0; index < 32; index++)
+      await net.run(wallets.updateOnce('ada', { id: `${batch}-${index}`, input: 1 }, (sum = 0) => ({ state: sum + 1, result: sum })))
+    await net.advance(5_000)
+    net.skipWallTime(10 * 86_400_000)
+  }
+  for (const [key, row] of saved) await store.save(key, row, undefined)
+  const date = new Date(node.clock.wallTime() - 15 * 86_400_000).toISOString().slice(0, 10)
+  const statement = recipeText(REFERENCE, 'DELETE FROM wallets').replace('wallets', 'lots').replace('2030-01-01', date)
+  expect((await database.query(statement)).affectedRows).toBe(32)
+  const [states = ''] = recipeText(REFERENCE, 'WHERE state IS NOT NULL AND shoal_shape').split('`')
+  expect((await database.query(`SELECT id FROM lots ${states}`)).rows).toEqual([{ id: 'ada' }])
 })
 
 it.each(['text', 'uuid', 'bigint'])('the query of the start hook works if the type of id is %s', async (type) => {
-  const [query = ''] = recipeText('keyed-state', 'SELECT 1 FROM lots').split('`')
+  const [query = ''] = recipeText(REFERENCE, 'SELECT 1 FROM lots').split('`')
   await database.exec('DROP TABLE lots')
   await expect(database.query(query)).rejects.toThrow('does not exist')
   await database.exec(`CREATE TABLE lots (id ${type} PRIMARY KEY, state json, version bigint); ${store.schema}`)

@@ -24,7 +24,7 @@ it.skipIf(POSTGRES_MISSING)('PM2 workers that start before their database serve 
   const database = await freshDatabase()
   const port = await freePort()
   const relayed = Object.assign(new URL(database), { host: `127.0.0.1:${port}` })
-  const [storeSetUp] = recipeText('keyed-state', 'const storePool').split('await storePool.query')
+  const [storeSetUp] = recipeText('../reference/keyed-state', 'const storePool').split('await storePool.query')
   const app = await createPm2App(WORKERS)
   app.install({
     setUp: `import pg from '${import.meta.resolve('pg')}'
