@@ -11,3 +11,6 @@ export const WITH_A_STREAM = ' with a stream: '
 
 /** Begins the placeholder for a thrown value that has no message. */
 export const HANDLER_THREW = 'a handler threw '
+
+/** Begins the error of `updateOnce` for a missing ID, which the gateway treats as a mistake of its client. */
+export const NO_OPERATION_ID = 'updateOnce got no operation ID: '
