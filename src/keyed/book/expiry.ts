@@ -16,7 +16,7 @@ const ROWS_MAX = { perPage: 500, atOnce: 10 } as const
 interface Parts<State> {
   readonly node: ShoalNode
   readonly service: Contract
-  readonly table: EntryTable<State, string | number>
+  readonly table: EntryTable<State>
   readonly rows: StoreRows<State>
 }
 
