@@ -21,7 +21,9 @@ type RefusedFields<Value, Name = 'state', Depth extends 0[] = []> = unknown exte
         : Value extends readonly (infer Item)[]
           ? RefusedFields<Item, Name, [...Depth, 0]>
           : Value extends symbol
-            ? (symbol extends Value ? Name : never) // A unique symbol is the brand of a type, and has no value.
+            ? symbol extends Value
+              ? Name
+              : never // A unique symbol is the brand of a type, and has no value.
             : { [Key in keyof Value]-?: RefusedFields<Value[Key], Key, [...Depth, 0]> }[keyof Value & (string | number)]
 
 type Refusal<Name> =
@@ -31,7 +33,8 @@ type Refusal<Name> =
  * Resolves to `unknown` for a valid state, and otherwise to a message. A plain conditional type would also refuse a state
  * that is a type parameter. For such a state, TypeScript ignores a branch that is `any`, and therefore selects `valid`.
  */
-export type JsonStateCheck<State> = ({ valid: unknown } & Record<string, Refusal<RefusedFields<State>>>)[
-  // biome-ignore lint/suspicious/noExplicitAny: see the comment of this type
-  [RefusedFields<State>] extends [never] ? 'valid' : any
-]
+export type JsonStateCheck<State> = ({ valid: unknown } & Record<
+  string,
+  Refusal<RefusedFields<State>>
+>)[// biome-ignore lint/suspicious/noExplicitAny: see the comment of this type
+[RefusedFields<State>] extends [never] ? 'valid' : any]
