@@ -1,40 +1,27 @@
 /** Refuses at compile time the states that `plain-data.ts` refuses at run time. */
 
 /** Dates, URLs and Temporal values have `toJSON`. Other class instances are recognized by their methods. */
-type NotJson =
-  | bigint
-  | ((...args: never) => unknown)
-  | ReadonlyMap<unknown, unknown>
-  | ReadonlySet<unknown>
-  | ArrayBufferView
-  | { toJSON(): unknown }
+type NotJson = bigint | ((...args: never) => unknown) | { toJSON(): unknown } | ArrayBufferView | Collection
+type Collection = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
 
 /** The names of the fields that JSON cannot store. The search stops at a depth of 10, so that a type can be recursive. */
 type RefusedFields<Value, Name = 'state', Depth extends 0[] = []> = unknown extends Value
   ? never
-  : Depth['length'] extends 10
+  : Value extends string | number | boolean | null | undefined | (Depth['length'] extends 10 ? unknown : never)
     ? never
-    : Value extends string | number | boolean | null | undefined
-      ? never
-      : Value extends NotJson
-        ? Name
-        : Value extends readonly (infer Item)[]
-          ? RefusedFields<Item, Name, [...Depth, 0]>
-          : Value extends symbol
-            ? symbol extends Value
-              ? Name
-              : never // A unique symbol is the brand of a type, and has no value.
-            : { [Key in keyof Value]-?: RefusedFields<Value[Key], Key, [...Depth, 0]> }[keyof Value & (string | number)]
+    : Value extends NotJson
+      ? Name
+      : Value extends readonly (infer Item)[]
+        ? RefusedFields<Item, Name, [...Depth, 0]>
+        : Value extends symbol
+          ? Name & (symbol extends Value ? unknown : never) // A unique symbol only brands a type.
+          : { [Key in keyof Value]-?: RefusedFields<Value[Key], Key, [...Depth, 0]> }[keyof Value & (string | number)]
 
-type Refusal<Name> =
-  `keyed state must be JSON, but '${Name & (string | number)}' can be a Date, Map, Set, bigint, function or class instance; use a string, a number, an array or a plain object`
+type Refusal<State> =
+  `keyed state must be JSON, but '${RefusedFields<State> & (string | number)}' can be a Date, Map, Set, bigint, function or class instance; use a string, a number, an array or a plain object`
 
-/**
- * Resolves to `unknown` for a valid state, and otherwise to a message. A plain conditional type would also refuse a state
- * that is a type parameter. For such a state, TypeScript ignores a branch that is `any`, and therefore selects `valid`.
- */
-export type JsonStateCheck<State> = ({ valid: unknown } & Record<
-  string,
-  Refusal<RefusedFields<State>>
->)[// biome-ignore lint/suspicious/noExplicitAny: see the comment of this type
-[RefusedFields<State>] extends [never] ? 'valid' : any]
+// biome-ignore lint/suspicious/noExplicitAny: for a type parameter, TypeScript ignores a branch that is `any`
+type Verdict<State> = [RefusedFields<State>] extends [never] ? 'valid' : any
+
+/** `unknown` for a valid state, and otherwise a message. A conditional type would also refuse a generic wrapper. */
+export type JsonStateCheck<State> = ({ valid: unknown } & Record<string, Refusal<State>>)[Verdict<State>]

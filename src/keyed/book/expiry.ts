@@ -2,10 +2,9 @@
  * Forgets the expired operations of receipts, and of keys that have no other alarm. There can be millions of such rows, so
  * they are listed apart from the rows with due alarms, and they bypass the cache, from which they would evict the states.
  */
-import type { Contract, ShoalNode } from '../../index.js'
-import type { EntryTable } from '../state/entry-table.js'
+import type { SchedulerParts } from '../alarms/scheduler.js'
 import { Unreadable } from '../state/rows.js'
-import { EXPIRY_OFFSET_MS, type StoreRows } from '../state/store-rows.js'
+import { EXPIRY_OFFSET_MS } from '../state/store-rows.js'
 import type { DueRow } from '../stores/store.js'
 import { editBook } from './book.js'
 import { rememberedAt } from './receipts.js'
@@ -13,12 +12,7 @@ import { rememberedAt } from './receipts.js'
 const SWEEP_INTERVAL_MS = 30_000
 const ROWS_MAX = { perPage: 500, atOnce: 10 } as const
 
-interface Parts<State> {
-  readonly node: ShoalNode
-  readonly service: Contract
-  readonly table: EntryTable<State>
-  readonly rows: StoreRows<State>
-}
+type Parts<State> = Pick<SchedulerParts<State>, 'node' | 'service' | 'table' | 'rows'>
 
 /** Runs until the node closes. A failed query is reported, and its rows are left to the next sweep. */
 export async function sweepExpiredRows<State>(parts: Parts<State>): Promise<void> {

@@ -11,7 +11,7 @@ const Wallets = defineService(
   'wallets',
   { version: '1.0.0' },
   {
-    deposit: method({ http: { route: 'POST /deposits', errors: { ID_REUSED: 422 } }, input }),
+    deposit: method({ http: { route: 'POST /deposits', errors: { ID_REUSED: 422 } }, input, output: z.number() }),
   },
 )
 

@@ -150,7 +150,7 @@ async function writeRows(server: Server): Promise<void> {
 }
 
 const CODECS = {
-  'the default codec': undefined,
+  'the default codec': 'plain',
   'the codec msgpack': 'msgpack',
   'a custom codec': { name: 'v8', encode: (value: unknown) => serialize(value), decode: deserialize },
 } as const
