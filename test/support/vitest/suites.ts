@@ -95,6 +95,8 @@ export const RELEASE_ONLY: string[] = [
   'test/databases/pool-failures.full.test.ts',
   'test/namespaces/nginx.full.test.ts',
   'test/process/deploys/{pm2-broken-release,pm2-late-database}.full.test.ts',
+  // This file starts about 30 processes. `service-stores.test.ts` checks the same rules in virtual time.
+  'test/process/deploys/stores.full.test.ts',
   // These files check the wording of compiler errors, and the CLI with unusual outputs.
   'test/process/package/contracts-package.full.test.ts',
   'test/process/cli/cli-closed-output.test.ts',

@@ -24,3 +24,22 @@ it.each([
   await expect(postgresStore({ query }, 'lots').save('lamp', row, undefined)).rejects.toBe(error)
   expect(query).toHaveBeenCalledTimes(tries)
 })
+
+it('postgresStore names the environment variable as the cause of a missing URL', () => {
+  const url: string | undefined = process.env['SHOAL_TEST_UNSET_URL']
+  expect(() => postgresStore(url, 'lots')).toThrow(/must be a postgres:\/\/ URL.*got undefined.*variable is set/)
+})
+
+it.each([
+  ['', 'lots', 'must begin with postgres://'],
+  ['mysql://shop:secret@127.0.0.1/shop', 'lots', 'must begin with postgres://'],
+  ['postgres://shop:secret@127.0.0.1/shop?schema=shop', 'lots', "put the schema into the table's name"],
+  ['lots', 'postgres://shop:secret@127.0.0.1/shop', 'table must be'],
+])('postgresStore refuses the arguments %o and %o, and hides the password', (url, table, message) => {
+  expect(() => postgresStore(url, table)).toThrow(message)
+  expect(() => postgresStore(url, table)).not.toThrow('secret')
+})
+
+it("postgresStore accepts Prisma's parameter schema if the table names its schema", () => {
+  expect(postgresStore('postgres://shop@127.0.0.1/shop?schema=shop', 'shop.lots').schema).toContain('"shop"."lots"')
+})
