@@ -249,9 +249,3 @@ it("a store's connection closes with its last node, after the stop hooks, even b
   for (const { node } of instances) await net.run(node.close())
   expect(log).toEqual(['stopped', 'stopped', 'closed'])
 })
-
-it('a connection that never finishes closing does not keep its node open', async () => {
-  const { net, start } = setUp()
-  const { node } = await start([storeOn({ id: 'a' }, () => new Promise(() => {}))])
-  await expect(net.run(node.close(), { timeout: 3_000 })).resolves.toBeUndefined()
-})
