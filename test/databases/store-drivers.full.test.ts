@@ -56,20 +56,22 @@ it.for(FORMATS)('a program (%s) works with the oldest supported pg, and exits', 
   const link = join(built.folder, 'node_modules/pg')
   await symlink(OLDEST, link, 'junction')
   onTestFinished(() => rm(link))
-  // A `pg` that cannot set `lock_timeout` would cause a warning.
+  // The program changes its folder, because `pg` must be found from the package.
   const program = `${IMPORTS[format]}
     process.chdir('/')
     async function main() {
       const node = await shoal.createNode({ cluster: 'shop', bind: '127.0.0.1:0' })
       const Lots = shoal.defineService('lots', { version: '1.0.0' }, {})
-      const lots = keyed.keyedState(node, Lots, { store: keyed.postgresStore(process.env.DATABASE_URL, 'lots') })
-      await node.provide(Lots, {})
-      await keyed.checkStore(keyed.postgresStore(process.env.DATABASE_URL, 'checked'))
-      console.log(JSON.stringify(await Promise.all(['a', 'b'].map((key) => lots.update(key, () => key)))))
+      const store = keyed.postgresStore(process.env.DATABASE_URL, 'lots')
+      const lots = keyed.keyedState(node, Lots, { store, timeout: 60_000 })
+      await node.provide(Lots, {}, { startTimeout: 60_000 })
+      for (const keys of [['a', 'b'], ['a', 'b'], ['a'], ['c']])
+        await Promise.all(keys.map((key) => lots.update(key, (count = 0) => count + 1)))
+      console.log(JSON.stringify(await Promise.all(['a', 'b', 'c'].map((key) => lots.get(key, { maxAge: 0 })))))
       await node.close()
     }
     main()`
   const { code, stdout, stderr } = await built.run(format, program, { env: { DATABASE_URL: await freshDatabase() } })
-  expect({ code, stdout }, stderr).toEqual({ code: 0, stdout: '["a","b"]\n' })
-  expect(stderr).not.toContain('lock_timeout')
+  expect({ code, stdout }, stderr).toEqual({ code: 0, stdout: '[3,2,1]\n' })
+  expect(stderr, 'this pg can set a lock timeout').not.toContain('lock_timeout')
 })

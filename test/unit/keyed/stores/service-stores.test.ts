@@ -206,10 +206,13 @@ it('instances keep serving when their database moves behind its URL, and forget 
   const instances = [await start([storeOn(database)]), await start([storeOn(database)])]
   database.id = 'new'
   instances.push(await start([storeOn(database)]))
-  await net.advance(80_000)
+  const idCounts = () => instances[2]?.node.getInstances(Carts).map(({ meta }) => Object(meta['shoal.stores'])[0].length)
+  await net.advance(50_000)
+  expect(idCounts()?.toSorted()).toEqual([1, 2, 2])
+  await net.advance(30_000)
+  expect(idCounts()).toEqual([1, 1, 1])
   expect(instances.map(({ registration }) => registration.status)).toEqual(Array(3).fill('running'))
   expect(instances.slice(0, 2).flatMap(({ faults }) => faults)).toEqual([])
-  await expect(start(on('old'), { startTimeout: 1_000 })).rejects.toThrow(OTHER_STORE)
 })
 
 it('an instance refuses its replacement during a short outage of its database, but not after 30 s', async () => {

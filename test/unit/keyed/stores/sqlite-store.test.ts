@@ -162,20 +162,17 @@ it('an instance starts only once its folder exists, and closes the file with its
   expect(existsSync(`${path}-wal`)).toBe(false)
 })
 
-it.skipIf(process.platform === 'win32')(
-  'two paths to one file have the same ID, and a copy of the file or another table has another ID',
-  async () => {
-    const [path, link, copy] = [newPath(), newPath(), newPath()]
-    new DatabaseSync(path).close()
-    symlinkSync(path, link)
-    copyFileSync(path, copy)
-    const ids = []
-    for (const store of [openStore(path), openStore(link), openStore(copy), openStore(path, 'lots')])
-      ids.push(await backendOf(store).identify())
-    expect(ids[1]).toBe(ids[0])
-    expect(new Set(ids).size).toBe(3)
-  },
-)
+it('two paths to one file have the same ID, and a copy of the file or another table has another ID', async () => {
+  const [path, copy, link] = [newPath(), newPath(), join(temporaryFolder(), 'link')]
+  new DatabaseSync(path).close()
+  copyFileSync(path, copy)
+  symlinkSync(dirname(path), link, 'junction')
+  const ids = []
+  for (const store of [openStore(path), openStore(join(link, 'state.db')), openStore(copy), openStore(path, 'lots')])
+    ids.push(await backendOf(store).identify())
+  expect(ids[1]).toBe(ids[0])
+  expect(new Set(ids).size).toBe(3)
+})
 
 it.each([
   [undefined, 'carts', "a path such as 'state.db'"],
