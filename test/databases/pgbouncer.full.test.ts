@@ -38,7 +38,10 @@ async function startPgBouncer(directUrl: string, settings: readonly string[]): P
   const file = temporaryFile(lines.join('\n'), 'pgbouncer.ini')
   const child = spawn('pgbouncer', [...USER, file], { env, stdio: ['ignore', 'ignore', 'pipe'] })
   const closed = once(child, 'close')
-  onTestFinished(async () => void (child.kill('SIGKILL'), await closed))
+  onTestFinished(async () => {
+    child.kill('SIGKILL')
+    await closed
+  })
   let log = ''
   child.stderr.on('data', (chunk) => (log += chunk))
   const url = `postgres://shop@127.0.0.1:${listenPort}/shop`

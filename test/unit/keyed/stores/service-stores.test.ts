@@ -206,7 +206,8 @@ it('instances keep serving when their database moves behind its URL, and forget 
   const instances = [await start([storeOn(database)]), await start([storeOn(database)])]
   database.id = 'new'
   instances.push(await start([storeOn(database)]))
-  const idCounts = () => instances[2]?.node.getInstances(Carts).map(({ meta }) => Object(meta['shoal.stores'])[0].length)
+  const idCounts = () =>
+    instances[2]?.node.getInstances(Carts).map(({ meta }) => Object(meta['shoal.stores'])[0].length)
   await net.advance(50_000)
   expect(idCounts()?.toSorted()).toEqual([1, 2, 2])
   await net.advance(30_000)

@@ -124,7 +124,8 @@ it.each([
   const path = newPath()
   const store = openStore(path)
   await store.load('a')
-  const trigger = `CREATE TRIGGER no_b BEFORE INSERT ON carts WHEN new.id = 'b' BEGIN SELECT RAISE(${action}, 'no'); END`
+  const trigger = `CREATE TRIGGER no_b BEFORE INSERT ON carts WHEN new.id = 'b'
+    BEGIN SELECT RAISE(${action}, 'no'); END`
   const database = openDatabase(path, trigger)
   const results = await Promise.allSettled(['a', 'b', 'c'].map((key) => store.save(key, rowOf('1'), undefined)))
   expect(results.map(({ status }) => status)).toEqual(statuses)
