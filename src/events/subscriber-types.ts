@@ -10,7 +10,10 @@ export type DeliveryHandler<Data = unknown> = (data: Data, event: string, delive
 export interface EventDelivery {
   /** The ID of the event. It stays the same on redelivery, so you can use it to skip duplicates. */
   readonly id: string
-  /** The number of earlier attempts that failed: 0 on the first delivery, and always 0 without `retries`. */
+  /**
+   * The number of earlier attempts that failed. It is 0 on the first delivery, and always 0 for a published event in a
+   * group without `retries`. For an event of `emit`, the count starts again when its key moves to another process.
+   */
   readonly retry: number
 }
 

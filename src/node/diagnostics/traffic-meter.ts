@@ -94,10 +94,11 @@ export class TrafficMeter implements CallWatcher {
     rpc.monitor.watcher = this
     const stopCalls = rpc.monitor.listen({ served: (ms, call, error) => this.#served(ms, call, error) })
     const stopEvents = events.listen({
-      publishing: (method) => {
+      publishing: (method, service) => {
         const end = this.#begin()
         return (error, groups, missed) => {
-          const { from, ms, isFailed } = end(error)
+          const { from: caller, ms, isFailed } = end(error)
+          const from: Party = service === undefined ? caller : { kind: 'service', name: service }
           for (const group of groups) {
             const edge = { from, to: subscriberOf(group), method, ms, isFailed: missed?.has(group) ?? isFailed }
             for (const table of this.#tables) table.addEdge({ ...edge, isKnown: true })
