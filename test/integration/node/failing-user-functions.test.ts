@@ -123,7 +123,7 @@ const withObserver =
     let runs = 0
     nodes[0].expose('module', { count: () => ++runs })
     for (const node of nodes) await scene.net.run(node.call('module', 'count', [], { nodes: [nodes[0].name] }))
-    await scene.net.run(nodes[1].publish('placed', 1, { handled: true }))
+    await scene.net.run(nodes[1].publish('placed', 1, { handled: ['audit'] }))
     for (const node of nodes) await scene.net.run(node.shutdown())
     expect(runs).toBe(2)
     const reported = scene.faults.filter((fault) => isShoalError(fault, 'HOOK_FAILED') && fault.reason === reason)

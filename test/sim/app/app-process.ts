@@ -110,15 +110,17 @@ export class AppProcess implements Caller {
   /** Joins the groups of the exports for a second. The other processes remember the groups after that. */
   async visitBacklogGroups(): Promise<void> {
     const { node } = this
-    // The first group is one of the application, because a backlog stops only the events of its own group.
-    const first = this.#world.plan.endpoints.find(({ kind }) => kind === 'retried event') as Endpoint
-    const join = (_: unknown, index: number) => {
-      const [pattern, group] = index === 0 ? ['export.*', first.name] : ['export.large', `archive-${index}`]
-      return node.subscribe(pattern, () => {}, { group, retries: 1 })
-    }
-    const joined = await Promise.all(Array.from({ length: BACKLOG_GROUPS }, join))
+    const join = (group: string, index: number) =>
+      node.subscribe(index === 0 ? 'export.*' : 'export.large', () => {}, { group, retries: 1 })
+    const joined = await Promise.all(this.#backlogGroups().map(join))
     await node.clock.sleep(1_000)
     await Promise.all(joined.map((subscription) => subscription.stop()))
+  }
+
+  /** The first group is one of the application, because a backlog stops only the events of its own group. */
+  #backlogGroups(): string[] {
+    const first = this.#world.plan.endpoints.find(({ kind }) => kind === 'retried event') as Endpoint
+    return Array.from({ length: BACKLOG_GROUPS }, (_, index) => (index === 0 ? first.name : `archive-${index}`))
   }
 
   /** Starts operations and scheduled jobs until the time `endsAt`, or until the process stops. */
@@ -351,9 +353,13 @@ export class AppProcess implements Caller {
   #fillHeldEvents(): void {
     if (this.#isStopping) return
     for (let bytes = 2 ** 26; bytes >= 1; bytes /= 2) {
-      const [event, groups] = bytes >= 2 ** 12 ? ['export.large', BACKLOG_GROUPS] : ['export.small', 1]
-      const data = BACKLOG_DATA.subarray(0, bytes / groups)
-      this.node.publish(event, data, { handled: true, timeout: BACKLOG_MS }).catch(() => {})
+      const [event, count] = bytes >= 2 ** 12 ? ['export.large', BACKLOG_GROUPS] : ['export.small', 1]
+      const data = BACKLOG_DATA.subarray(0, bytes / count)
+      const handled = this.#backlogGroups().slice(0, count)
+      this.node.publish(event, data, { handled, timeout: BACKLOG_MS }).catch((error: unknown) => {
+        // An invalid call would leave the limit untested.
+        if (isRpcError(error, 'INVALID_ARGUMENT')) throw error
+      })
     }
   }
 

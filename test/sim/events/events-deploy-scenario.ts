@@ -146,11 +146,11 @@ class Deployment {
   async #publishAndWait(node: ShoalNode): Promise<void> {
     const number = this.#nextNumber++
     try {
-      await node.publish('order.placed', number, { handled: true, timeout: 3_000 })
+      await node.publish('order.placed', number, { handled: ['mailer'], timeout: 3_000 })
       this.#counts.awaited++
       if (!this.#handled.has(number)) this.#problems.push(`publish resolved before event ${number} was handled`)
     } catch (error) {
-      if (!isRpcError(error)) throw error
+      if (!isRpcError(error) || error.code === 'INVALID_ARGUMENT') throw error
       if (error.executed === 'no' && this.#handled.has(number))
         this.#problems.push(`publish denied that event ${number} was handled`)
     }

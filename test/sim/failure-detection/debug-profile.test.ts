@@ -80,7 +80,7 @@ async function start(profile: NodeOptions['profile'] & string, providerCount: nu
       write: (id) => caller.stub(Work).write(id),
       oneWay: (id) => caller.callCb(Work, 'write', [id], { oneWay: true }).then(() => id),
       stream: collect,
-      event: (id) => caller.publish('job', id, { handled: true }).then(() => id),
+      event: (id) => caller.publish('job', id, { handled: ['workers'] }).then(() => id),
     }
     const all = Object.entries(kinds).map(([kind, run]) => run(`${round} ${kind}`).catch(String))
     return { ids: Object.keys(kinds).map((kind) => `${round} ${kind}`), results: Promise.all(all) }

@@ -96,7 +96,8 @@ async function perform(run: Run, caller: Caller, operation: Operation, message: 
     case 'handled event': {
       const node = caller as ShoalNode
       // The resolved number of subscribers changes during a deploy. The subscribers record their deliveries instead.
-      const handled = operation.kind === 'handled event'
+      const groups = run.program.subscribers.filter(({ kind }) => kind !== 'plain').map(({ name }) => name)
+      const handled = operation.kind === 'handled event' && groups
       await node.publish('orders.placed', { ...message, publisher: node.name }, { headers, handled })
       return 'published'
     }

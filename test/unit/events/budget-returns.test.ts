@@ -42,7 +42,7 @@ it.each([1, 2, 3, 4])('returns the budget of every node to zero (seed %i)', asyn
     (node) => Array.from({ length: 4 }, () => publish(node, 'mail')),
     (node) => {
       const cancel = new AbortController()
-      publish(node, 'mail', { handled: true, signal: cancel.signal })
+      publish(node, 'mail', { handled: ['mailer'], signal: cancel.signal })
       return net.sleep(50).then(() => cancel.abort())
     },
     async (node) => {

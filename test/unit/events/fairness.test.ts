@@ -74,7 +74,7 @@ it('a publisher stops waiting for a turn when its event is withdrawn', async () 
   await subscribe(1, 10_000)
   publish(importer, 1)
   await net.advance(100)
-  const published = web.publish('mail', 'web', { handled: true, timeout: 500 }).catch(() => {})
+  const published = web.publish('mail', 'web', { handled: ['mailer'], timeout: 500 }).catch(() => {})
   await net.advance(100)
   expect(mailer.inspect().rpc.handlers.inFlight).toBe(3) // The delivery, its handler and the request for a turn.
   await net.run(published)

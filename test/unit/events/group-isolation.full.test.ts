@@ -41,7 +41,7 @@ describe('a stuck group', () => {
   it('keeps 64 MiB of events, and leaves room for further stuck groups and a healthy group', async () => {
     await abandon('audit', 'search', 'stats')
     expect([await fill(shop, 'audit'), await fill(shop, 'search'), await fill(shop, 'stats')]).toEqual([67, 33, 17])
-    await net.run(shop.publish('order.placed', DOCUMENT, { handled: true }))
+    await net.run(shop.publish('order.placed', DOCUMENT, { handled: ['mailer'] }))
     await net.advance(290_000)
     expect(shop.inspect().events).toMatchObject({ held: 117, lost: 0 })
   })
@@ -67,7 +67,7 @@ describe('a stuck group', () => {
     expect(String(error)).not.toContain('mailer')
     await worker.subscribe('audit.*', () => {}, { group: 'audit' })
     await net.advance(5_000)
-    await net.run(shop.publish('audit.placed', DOCUMENT, { handled: true }))
+    await net.run(shop.publish('audit.placed', DOCUMENT, { handled: ['audit', 'mailer'] }))
     expect(mails).toBe(1)
   })
 

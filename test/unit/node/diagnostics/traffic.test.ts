@@ -96,7 +96,7 @@ describe('the own time of a handler', () => {
         for await (const _ of web.streamCb('backend', 'items', [4])) await net.sleep(50)
       },
     ],
-    ['an event that it waits for', () => web.publish('slow', 1, { handled: true }).then(() => net.sleep(200))],
+    ['an event that it waits for', () => web.publish('slow', 1, { handled: ['workers'] }).then(() => net.sleep(200))],
   ])('excludes the waiting for %s, and nothing else', async (_name, handler) => {
     await net.run(api.subscribe('slow', () => net.sleep(400), { group: 'workers' }))
     const { own, latency, count } = await rowOf(handler)
@@ -315,7 +315,7 @@ describe('the edges of a node', () => {
     await net.run(api.subscribe('broken', () => Promise.reject(new Error('bug')), { group: 'mail' }))
     const { traffic } = await statsOf(web, async () => {
       for (let event = 0; event < 3; event++) await web.publish('busy', 1)
-      await web.publish('broken', 1, { handled: true })
+      await web.publish('broken', 1, { handled: ['mail'] })
     })
     expect(edgesOf(traffic)).toEqual(['process > group mail broken 1/1', 'process > group single busy 2/3'])
     expect(traffic.served).toMatchObject([{ by: { kind: 'group', name: 'single' }, count: 1, refused: 2 }])
