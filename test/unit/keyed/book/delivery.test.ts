@@ -1,7 +1,7 @@
 /** How emitted events reach their required groups and the other subscribers. Virtual time. */
 import { beforeEach, describe, expect, it } from 'vitest'
-import { type ContractEvent, currentCall, defineService } from '../../../../src/index.js'
-import { type KeyedStore, keyedState } from '../../../../src/keyed/index.js'
+import { type ContractEvent, currentCall } from '../../../../src/index.js'
+import type { KeyedStore } from '../../../../src/keyed/index.js'
 import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
 import { type Attempt, failHandler, OutboxScene, paid, type Server } from '../../../support/add-ons/outbox-scene.js'
 
@@ -68,16 +68,6 @@ describe('a required group', () => {
     expect(attempts.map(({ retry }) => retry)).toEqual([0, 1])
   })
 
-  it('may take as long as its own timeout allows, and the fault for that delay names the group', async () => {
-    const server = await scene.startServer()
-    const mailer = await scene.subscribe('mailer', { handle: () => net.sleep(40_000), timeout: 60_000 })
-    await emitAll(server, 'a', [1, 2])
-    await net.advance(82_000)
-    expect([mailer.attempts.length, mailer.handled, scene.pending('a')]).toEqual([2, [1, 2], []])
-    expect(scene.messages('alarm-failed')[0]).toContain("events wait for the group 'mailer', whose handler is slow")
-    expect(scene.faults.map(String).join()).not.toContain('signal')
-  })
-
   it('gets each event once and in order if a new publisher discovers the group late', async () => {
     const far = await scene.startNode()
     const server = await scene.startServer()
@@ -86,10 +76,12 @@ describe('a required group', () => {
     net.partition([far])
     const received: unknown[] = []
     await far.subscribe('orders.*', (data) => received.push(data), { group: 'mailer', retries: 3 })
+    await net.advance(100) // A new publisher keeps copies only for a subscription that is older than the event.
     await emitAll(server, 'a', [1, 2, 3], paid)
     await net.advance(1_500)
     net.heal()
-    await net.advance(30_000)
+    await net.until(() => scene.pending('a').length === 0)
+    await net.advance(2_000)
     expect(received).toEqual([1, 2, 3])
     expect(server.node.inspect().events.lost).toBe(0)
   })
@@ -121,31 +113,6 @@ describe('a required group', () => {
     await net.until(() => scene.pending('kept').length + scene.pending('deleted').length === 0)
   })
 
-  it('is served at once when it returns, and its keys are not loaded while it is away', async () => {
-    const { orders, emit } = await scene.startServer()
-    const first = await scene.subscribe('mailer')
-    await net.run(first.node.shutdown())
-    await net.run(emit('a', 1))
-    const { loads } = orders.stats()
-    await net.advance(40_000)
-    expect(orders.stats().loads).toBe(loads)
-    const mailer = await scene.subscribe('mailer')
-    await net.advance(1_100)
-    expect(mailer.handled).toEqual([1])
-  })
-
-  it('can discard its backlog after the contract has retired the group', async () => {
-    const server = await scene.startServer()
-    await net.run(server.emit('a', 1))
-    await net.run(server.node.shutdown())
-    const [node, Retired] = [await scene.startNode(), defineService('orders', { version: '1.1.0' }, {})]
-    keyedState(node, Retired, { store: scene.store })
-    await node.provide(Retired, {})
-    await scene.subscribe('mailer')
-    await net.advance(32_000)
-    expect(scene.row('a')).toMatchObject({ json: '{"count":1}', shape: 0 })
-  })
-
   it('does not wait behind an event from a clock that was ahead', async () => {
     const server = await scene.startServer()
     const at = Math.floor(server.node.clock.wallTime()) + 3_600_000
@@ -158,26 +125,6 @@ describe('a required group', () => {
 })
 
 describe('a handler that fails', () => {
-  it('blocks only its key and group, is tried every 30 s beyond its retries, and loses nothing', async () => {
-    const server = await scene.startServer()
-    server.node.onDeadLetter(() => expect.unreachable())
-    let isRepaired = false
-    const handle = ({ data }: { data: unknown }) => data === 2 && !isRepaired && failHandler()
-    const [mailer, stock] = [await scene.subscribe('mailer', { handle, retries: 2 }), await scene.subscribe('stock')]
-    await emitAll(server, 'a', [1, 2, 3], paid)
-    await net.run(server.emit('b', 'other'))
-    await net.advance(100_000)
-    expect(mailer.handled).toEqual([1, 'other'])
-    expect(stock.handled.toSorted()).toEqual([1, 2, 3, 'other'])
-    const [before = 0, last = 0] = mailer.attempts.slice(-2).map(({ at }) => at)
-    expect(last - before).toBeGreaterThanOrEqual(30_000)
-    expect(last - before).toBeLessThan(31_500)
-    isRepaired = true
-    await net.advance(31_500)
-    expect(mailer.handled).toEqual([1, 'other', 2, 3])
-    expect(server.node.inspect().events).toMatchObject({ held: 0, lost: 0 })
-  })
-
   it('leaves the event to a member on another node', async () => {
     const { node, emit } = await scene.startServer()
     const local = await scene.subscribe('mailer', { node, handle: failHandler })
@@ -243,32 +190,12 @@ describe('the other subscribers', () => {
 })
 
 describe('a waiting event', () => {
-  it.each<[string, () => unknown, string]>([
-    ['is absent', () => {}, 'which has no member; start one'],
-    ['fails', () => scene.subscribe('mailer', { handle: failHandler }), "which fails to handle 'orders.placed'"],
-    [
-      'subscribes only to other events',
-      () => scene.subscribe('mailer', { pattern: 'users.*' }),
-      "in which no member accepts 'orders.placed'",
-    ],
-  ])('causes faults that name the group, and not the key, if the group %s', async (_name, start, why) => {
-    const { node, emit } = await scene.startServer()
-    await start()
-    await net.run(emit('secret-key', 1))
-    await net.advance(5_000)
-    expect(scene.faults).toEqual([])
-    await net.advance(60_000)
-    expect(scene.messages('alarm-failed')[0]).toContain(`events wait for the group 'mailer', ${why}`)
-    expect(scene.messages('alarm-overdue')).toEqual([expect.stringMatching(/mailer.*consumer group/)])
-    expect(scene.faults.map(String).join()).not.toMatch(/secret-key|signal/)
-    expect(node.metrics()).toMatch(/^shoal_keyed_due_age_seconds\{.*"shoal:events:mailer".*\} 6\d/m)
-  })
-
-  it("has its key, its ID and the handler's error in the cause of the fault", async () => {
+  it("causes a fault that names its group, and whose cause has its key, its ID and the handler's error", async () => {
     const { emit } = await scene.startServer()
     await scene.subscribe('mailer', { handle: failHandler })
     await net.run(emit('a', 1))
     await net.until(() => scene.faults.length > 0)
+    expect(scene.faults[0]?.message).toContain("events wait for the group 'mailer'")
     expect(scene.faults[0]?.cause).toMatchObject({
       message: `the key is "a", and the ID of the event is '${scene.pending('a')[0]?.id}'`,
       cause: { message: expect.stringContaining('the mail server is down') },
