@@ -5,12 +5,12 @@
  */
 import type { Clock } from '../../base/clock.js'
 import { ShoalError } from '../../base/errors.js'
+import { CAUSES_HEADER } from '../../base/event-relay.js'
 import { type CallContext, currentCall, tryHeadersBytes } from '../../rpc/index.js'
 import { EVENTS_SERVICE } from '../subscriptions/announcement.js'
 
 type Headers = Readonly<Record<string, string>>
 
-const HEADER = 'shoal-causes'
 /** A chain of `LOOP_CHAIN_LENGTH` events within `LOOP_WINDOW_MS` counts as a loop. */
 const LOOP_CHAIN_LENGTH = 1_000
 const LOOP_WINDOW_MS = 10_000
@@ -46,11 +46,11 @@ export class LoopDetector {
     )
       return userHeaders
     const now = this.#parts.clock.wallMs()
-    const [count, since] = (incoming.headers[HEADER] ?? `0 ${now}`).split(' ').map(Number) as [number, number]
+    const [count, since] = (incoming.headers[CAUSES_HEADER] ?? `0 ${now}`).split(' ').map(Number) as [number, number]
     // The start time may come from another node's clock, so it can lie in the future.
     const isRecent = since <= now && now - since <= LOOP_WINDOW_MS
     if (isRecent && count >= LOOP_CHAIN_LENGTH) this.#reportLoop(event, incoming)
-    const headers = { ...userHeaders, [HEADER]: isRecent ? `${count + 1} ${since}` : `1 ${now}` }
+    const headers = { ...userHeaders, [CAUSES_HEADER]: isRecent ? `${count + 1} ${since}` : `1 ${now}` }
     const hasRoom = tryHeadersBytes({ ...incoming.headers, ...headers }) !== undefined
     return hasRoom ? headers : userHeaders
   }
@@ -71,5 +71,5 @@ export class LoopDetector {
 
 /** Whether these headers belong to an event that was published, directly or indirectly, by an event handler. */
 export function isCausedByEvent(headers: Headers): boolean {
-  return headers[HEADER] !== undefined
+  return headers[CAUSES_HEADER] !== undefined
 }

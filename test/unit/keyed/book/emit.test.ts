@@ -262,6 +262,18 @@ describe('a key at its limit of pending events', () => {
     expect(mailer.handled).toHaveLength(limit + 1)
     await net.run(emit('a', data))
   })
+
+  it.each<[string, number | undefined, number, string]>([
+    ['maxEvents', 3, 3, 'small'],
+    ['1 MiB', undefined, 2, 'x'.repeat(300_000)],
+  ])('lets a handler emit on its own key while that key is at %s', async (_name, maxEvents, limit, data) => {
+    const { emit } = await scene.startServer({ maxEvents })
+    await net.run(Promise.all(Array.from({ length: limit }, () => emit('a', data))))
+    const refund = `${data} refund`
+    const mailer = await scene.subscribe('mailer', { handle: (attempt) => attempt.data === data && emit('a', refund) })
+    await net.advance(10_000)
+    expect(mailer.handled.map((each) => each === refund)).toEqual([...Array(limit).fill(false), ...Array(limit).fill(true)])
+  })
 })
 
 describe('delete', () => {
