@@ -57,16 +57,16 @@ it('shows the number and age of due alarms until they are removed', async () => 
 })
 
 it.each([
-  ['has no handler', 'startServer', /^alarm-overdue: .*'mail'.*add its handler/],
-  ['does not provide the service', 'startNode', /^alarm-overdue: .*'mail'.*provide the service/],
+  ['has no handler', 'startServer', /^alarm-overdue: .*'mail'.*add its handler/, 4], // Each poll and each sweep for expired operations is a query.
+  ['does not provide the service', 'startNode', /^alarm-overdue: .*'mail'.*provide the service/, 2],
 ] as const)(
   'a node that %s polls every 30 s, and reports an alarm that it has seen for a minute',
-  async (_name, start, fault) => {
+  async (_name, start, fault, queries) => {
     const { node } = await scene[start]()
     scene.writeDueMails(1)
     await net.advance(85_000)
     expect([metric(node, 'queries_total', 'due'), metric(node, 'due', '(no handler)'), scene.faults]).toEqual([
-      2,
+      queries,
       1,
       [],
     ])

@@ -15,8 +15,8 @@ function invalid(text: string): object {
 }
 
 it.each<[string, object, string]>([
-  ['no store', { store: undefined }, 'pass postgresStore(pool, table) or memoryStore()'],
-  ['a pool as the store', { store: { query: fail } }, 'pass postgresStore(pool, table) or memoryStore()'],
+  ['no store', { store: undefined }, 'postgresStore(url, table) or memoryStore()'],
+  ['a pool as the store', { store: { query: fail } }, 'postgresStore(url, table) or memoryStore()'],
   ['the methods of a store', { load: fail, save: fail }, 'pass { store }'],
   ['alarms and a store without due', { store: { load: fail, save: fail }, alarms: {} }, "the method 'due'"],
   ['a misspelt name', { alarm: {} }, "Did you mean 'alarms'?"],
