@@ -69,6 +69,144 @@ it.each(STOPPING)('%s stops early in a list that is valid wherever a sample look
   expect([count <= 2, paths[0]]).toEqual([true, expect.stringMatching(/^rows\.8\./)])
 })
 
+/** Only the items that a sample takes are valid. */
+const craftedOf = (valid: unknown, invalid: unknown): unknown[] =>
+  listOf((id) => (id < 8 || id % (COUNT / 16) === 0 ? valid : invalid))
+
+describe.each(ZODS.filter(([name]) => name.startsWith('zod 3')))('%s', (_name, z) => {
+  const row = z.object({ id: z.number(), cents: z.number({ message: 'needs cents' }) })
+  const rows = craftedOf(validRow(1), {})
+
+  it.each([
+    ['a list', z.array(row), rows],
+    ['a lazy list', z.lazy(() => z.array(z.object(row.shape))), rows],
+    ['a list of unions', z.array(z.union([row, z.number()])), rows],
+    ['a list with an asynchronous check', z.array(row).refine(async () => true), rows],
+    ['a record', z.record(z.string(), row), { ...rows }],
+  ])('stops after 1,000 issues in %s that a sample does not refuse', async (_what, schema, value) => {
+    const { count, paths } = await check(schema, value)
+    expect([count, paths[0]]).toEqual([1_000, expect.stringMatching(/^8\b/)])
+  })
+
+  it('refuses a value although its check catches the exceptions of addIssue', async () => {
+    const item = z.number().superRefine((cents, context) => {
+      try {
+        if (cents < 0) context.addIssue({ code: 'custom', message: 'negative' })
+      } catch {}
+    })
+    expect((await check(z.array(item), craftedOf(1, -1))).count).toBeGreaterThanOrEqual(1_000)
+  })
+})
+
+it.each([
+  ['a format', z4.array(z4.email()), 'ann@shop.test', ''],
+  ['a limit', z4.array(z4.object({ cents: z4.number().min(0) })), { cents: 1 }, { cents: -1 }],
+  ['a refinement', z4.array(z4.number().refine((cents) => cents > 0)), 1, -1],
+  ['a format of zod mini', mini.array(mini.email()), 'ann@shop.test', ''],
+  ['a format in a lazy schema', z4.array(z4.lazy(() => z4.email())), 'ann@shop.test', ''],
+  ['a format in a union', z4.union([z4.null(), z4.array(z4.email())]), 'ann@shop.test', ''],
+])('zod 4 stops after 1,000 items that fail %s', async (_what, schema, valid, invalid) => {
+  let reads = 0
+  const value = craftedOf(valid, invalid)
+  const get = (list: unknown[], key: string): unknown => {
+    reads++
+    return Reflect.get(list, key)
+  }
+  const result = await runSchemaBounded(schema as StandardSchemaV1, new Proxy(value, { get }), value)
+  expect(result.issues?.length).toBeLessThanOrEqual(1_000)
+  expect(reads).toBeLessThan(COUNT / 4)
+})
+
+describe.each(ZODS)('with %s, stopping early', (_name, z) => {
+  const code = z.string().min(2).regex(/^\d/)
+  const letters = listOf(() => 'a', 600)
+  const padding = listOf((id) => id)
+
+  it.each([
+    ['an option of a union', z.union([z.array(code), z.array(z.string())]), letters],
+    ['the option of each item', z.array(z.union([code, z.literal('a')])), letters],
+    ['a list with a catch value', z.array(code).catch([]), []],
+    ['items with a catch value', z.array(code.catch('a')), letters],
+    [
+      'a schema that a transform runs',
+      z.array(z.string().transform((text) => code.safeParse(text).error?.issues.length)),
+      letters.map(() => 2),
+    ],
+  ])('accepts a valid value with 1,200 issues in %s', async (_where, list, expected) => {
+    const { value } = await check(z.object({ list }), { list: letters, padding })
+    expect(value).toEqual({ list: expected })
+  })
+
+  it("keeps zod's own issue for one item that fails a check inside a union", async () => {
+    const list = listOf((id) => (id === 5_001 ? -1 : 1))
+    const schema = z.union([z.null(), z.array(z.number().min(0))])
+    expect((await check(schema, list)).paths).toEqual(
+      schema.safeParse(list).error?.issues.map(({ path }) => path.join()),
+    )
+  })
+
+  it("does not change the issues of the application's own use of the schema", async () => {
+    await check(z.object({ list: z.array(code) }), { list: letters, padding })
+    expect(code.safeParse('a').error?.issues).toHaveLength(2)
+  })
+
+  it('runs an asynchronous check once for each item, and reports its issue', async () => {
+    let runs = 0
+    const schema = z.object({ ids: z.array(z.number().refine(async (id) => ++runs > 0 && id !== 2)) })
+    await check(schema, { ids: [0] }) // zod 3 hides that a check is asynchronous until it has run.
+    runs = 0
+    expect([(await check(schema, { ids: [0, 1, 2], padding })).paths, runs]).toEqual([['ids.2'], 3])
+  })
+
+  it('rejects with the error of a check that throws', async () => {
+    const schema = z.object({}).refine(() => JSON.parse('{'))
+    await expect(check(schema, { padding })).rejects.toThrow(SyntaxError)
+  })
+})
+
+describe('a lazy schema', () => {
+  const zodTree: z4.ZodType = z4.lazy(() => z4.object({ id: z4.number(), children: z4.array(zodTree).optional() }))
+  const valibotTree: v.GenericSchema = v.lazy(() =>
+    v.object({ id: v.number(), children: v.optional(v.array(valibotTree)) }),
+  )
+
+  it.each([
+    ['zod 4', z4.array(zodTree)],
+    ['valibot', v.array(valibotTree)],
+  ])('of %s stops at the first issue of a large value', async (_name, schema) => {
+    expect((await check(schema, craftedOf({ id: 1 }, {}))).paths).toEqual(['8.id'])
+  })
+
+  const zodRows = z4.array(z4.object({ id: z4.number() })).catch(({ issues }) => issues.length as never)
+  const valibotRows = v.fallback(v.array(v.object({ id: v.number() })), (bad) => bad?.issues?.length as never)
+  it.each([
+    ['zod 4', z4.lazy(() => zodRows)],
+    ['valibot', v.lazy(() => valibotRows)],
+    ['valibot that reads its input', v.lazy((input) => (Array.isArray(input) ? valibotRows : v.never()))],
+    ['valibot that is asynchronous', v.lazyAsync(async () => valibotRows)],
+  ])('of %s gives all issues to a function that recovers from them', async (_name, schema) => {
+    const rows = [{}, {}, { padding: listOf((id) => id) }]
+    expect((await check(schema, rows)).value).toBe(3)
+  })
+
+  it('that is asynchronous is loaded only by the validation, which gets its error', async () => {
+    let loads = 0
+    const schema = v.lazyAsync(() => Promise.reject(new Error(`load ${++loads} has failed`)))
+    await expect(check(schema, listOf(validRow))).rejects.toThrow('load 1 has failed')
+  })
+
+  it('that creates further lazy schemas without end is evaluated only a few dozen times', async () => {
+    let built = 0
+    const treeOf = (): z4.ZodType => {
+      built++
+      return z4.object({ children: z4.array(z4.lazy(treeOf)) })
+    }
+    const schema = z4.object({ tree: treeOf(), ids: z4.array(z4.number()) })
+    const { count } = await check(schema, { tree: { children: [] }, ids: listOf((id) => id) })
+    expect([count, built < 100]).toEqual([0, true])
+  })
+})
+
 const counted = type({ ids: 'number[]', count: 'number' }).narrow(
   ({ ids, count }, context) =>
     ids.length === count || context.reject({ expected: 'the count', relativePath: ['count'] }),
