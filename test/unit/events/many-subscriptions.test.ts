@@ -47,6 +47,80 @@ it('receives the event of a node that it calls directly after the last subscript
   expect(received).toEqual(['late.99'])
 })
 
+describe('the pause after the announcement of 3,000 subscriptions', () => {
+  const COUNT = 3_000
+  const subscribe = (name: string) => web.subscribe(name, (_data, event) => void received.push(event))
+
+  beforeEach(async () => {
+    await jobs.provide('jobs', { run: (name: string) => jobs.publish(name), ping() {} })
+    await Promise.all(Array.from({ length: COUNT }, (_, user) => subscribe(`user.${user}`)))
+    await net.settled()
+    await net.run(web.callCb('jobs', 'ping', []))
+    await net.advance(1_000)
+  })
+
+  /** Starts the pause, which lasts 30 ms, and lets a few turns of the event loop pass. */
+  async function startPause(): Promise<void> {
+    await subscribe('first')
+    await net.advance(2)
+  }
+
+  it('lets subscriptions that come and go in separate turns share their announcements', async () => {
+    const entries = countAnnouncedEntries()
+    for (let user = 0; user < 10; user++) {
+      const subscription = await subscribe(`guest.${user}`)
+      await net.advance(1)
+      await subscription.stop()
+      await net.advance(1)
+    }
+    await net.advance(100)
+    expect(Math.round(entries() / COUNT)).toBe(2)
+  })
+
+  it('ends by itself, and other nodes then learn of its changes', async () => {
+    const leaving = await subscribe('leaving')
+    await net.advance(2)
+    await leaving.stop()
+    await subscribe('coming')
+    await net.advance(1_000)
+    const receipts = ['leaving', 'coming'].map((name) => jobs.publish(name, null, { receipt: true }))
+    expect(await net.run(Promise.all(receipts))).toMatchObject([
+      { taken: 0, missed: [] },
+      { taken: 1, missed: [] },
+    ])
+  })
+
+  it('ends with a remote call, whose handler reaches the new subscription without waiting for the pause', async () => {
+    await startPause()
+    await subscribe('job.done')
+    const entries = countAnnouncedEntries()
+    const answer = web.callCb('jobs', 'run', ['job.done'])
+    await net.advance(1)
+    expect(entries()).toBe(COUNT + 2)
+    expect(await net.run(answer)).toBe(1)
+    expect(received).toEqual(['job.done'])
+  })
+
+  it('keeps the promise of subscribe for each of several calls within one pause', async () => {
+    await startPause()
+    const answers: Promise<unknown>[] = []
+    for (const name of ['a', 'b', 'c']) {
+      await subscribe(name)
+      answers.push(web.callCb('jobs', 'run', [name]))
+      if (name === 'b') await net.advance(1)
+    }
+    expect(await net.run(Promise.all(answers))).toEqual([1, 1, 1])
+  })
+
+  it('hides no change from an event of the same node', async () => {
+    await startPause()
+    const subscription = await subscribe('own')
+    expect(await net.run(web.publish('own'))).toBe(1)
+    await subscription.stop()
+    expect(await net.run(web.publish('own', null, { receipt: true }))).toMatchObject({ taken: 0, missed: [] })
+  })
+})
+
 describe('the last of many subscriptions to one name', () => {
   async function subscribeMany(): Promise<void> {
     for (let count = 0; count < 70; count++) await web.subscribe('common', () => {})
