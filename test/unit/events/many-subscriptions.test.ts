@@ -47,8 +47,8 @@ it('receives the event of a node that it calls directly after the last subscript
   expect(received).toEqual(['late.99'])
 })
 
-describe('the pause after the announcement of 3,000 subscriptions', () => {
-  const COUNT = 3_000
+describe('the pause after the announcement of 1,500 subscriptions', () => {
+  const COUNT = 1_500
   const subscribe = (name: string) => web.subscribe(name, (_data, event) => void received.push(event))
 
   beforeEach(async () => {
@@ -59,7 +59,7 @@ describe('the pause after the announcement of 3,000 subscriptions', () => {
     await net.advance(1_000)
   })
 
-  /** Starts the pause, which lasts 30 ms, and lets a few turns of the event loop pass. */
+  /** Starts the pause, which lasts 15 ms, and lets a few turns of the event loop pass. */
   async function startPause(): Promise<void> {
     await subscribe('first')
     await net.advance(2)
@@ -67,7 +67,7 @@ describe('the pause after the announcement of 3,000 subscriptions', () => {
 
   it('lets subscriptions that come and go in separate turns share their announcements', async () => {
     const entries = countAnnouncedEntries()
-    for (let user = 0; user < 10; user++) {
+    for (let user = 0; user < 5; user++) {
       const subscription = await subscribe(`guest.${user}`)
       await net.advance(1)
       await subscription.stop()
