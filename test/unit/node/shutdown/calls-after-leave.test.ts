@@ -36,7 +36,7 @@ it.each([
   { change: 'has removed the service', make: () => unregister() },
 ])('explains a call whose provider $change, with and without retries', async ({ make }) => {
   await net.run(make())
-  for (const call of [() => leaver.callCb('audit', 'write', []), () => leaver.stub('audit').write?.()]) {
+  for (const call of [() => leaver.callCb('audit', 'write', []), () => leaver.stub('audit')['write']?.()]) {
     const error = await errorOf(Promise.resolve(call()))
     expect(error).toMatchObject({ executed: 'no', service: 'audit', method: 'write' })
     expect([explanationsIn(error), error.stack?.includes(error.message)]).toEqual([1, true])

@@ -51,7 +51,7 @@ describe.each(Object.entries(LIBRARIES))('with %s', (_library, kinds) => {
     'a schema that is %s accepts valid trees and names an invalid node',
     async (_kind, make) => {
       const { input, define } = make()
-      const Trees = defineService('trees', { version: '1.0.0' }, { add: method({ input }) })
+      const Trees = defineService('trees', { version: '1.0.0' }, { add: method({ input, output: z4.unknown() }) })
       define()
       const net = createTestNetwork({ seed: 1 })
       onTestFinished(() => net.close())
