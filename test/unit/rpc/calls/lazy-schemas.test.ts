@@ -1,4 +1,4 @@
-/** Contracts with lazy, recursive and asynchronous schemas, for small inputs and for those whose validation stops early. */
+/** Contracts with lazy, recursive and asynchronous schemas, for small and for large inputs. */
 import * as v from 'valibot'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { z as z4 } from 'zod'
