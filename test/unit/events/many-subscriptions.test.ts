@@ -1,5 +1,6 @@
 /** A node that subscribes to many names one by one. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { relayOf } from '../../../src/base/event-relay.js'
 import type { ShoalNode } from '../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 import { countAnnouncedEntries } from '../../support/nodes/announced-entries.js'
@@ -118,6 +119,23 @@ describe('the pause after the announcement of 1,500 subscriptions', () => {
     expect(await net.run(web.publish('own'))).toBe(1)
     await subscription.stop()
     expect(await net.run(web.publish('own', null, { receipt: true }))).toMatchObject({ taken: 0, missed: [] })
+  })
+
+  it('has ended when the test network has settled', async () => {
+    await subscribe('first')
+    await net.settled()
+    await subscribe('second')
+    await subscribe('last')
+    await net.settled()
+    expect(await net.run(jobs.publish('last'))).toBe(1)
+  })
+
+  it('hides no subscription from an event that a state has saved on the same node', async () => {
+    await startPause()
+    await subscribe('saved')
+    await net.run(relayOf(web).copy({ id: '1', name: 'saved', data: null }, []))
+    await net.advance(100)
+    expect(received).toEqual(['saved'])
   })
 })
 

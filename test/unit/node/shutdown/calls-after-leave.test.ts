@@ -55,6 +55,11 @@ it('explains a call of a service that has started after the leave', async () => 
   expect([error.code, explanationsIn(error)]).toEqual(['NO_INSTANCES', 1])
 })
 
+it('explains a wait for a service that has started after the leave', async () => {
+  await member.provide('billing', { charge() {} })
+  expect(explanationsIn(await errorOf(leaver.waitForServices(['billing'], { timeout: 1_000 })))).toBe(1)
+})
+
 it('explains the result of a broadcast for a provider that has shut down', async () => {
   await net.run(provider.shutdown())
   const results = await net.run(leaver.callCbAll('audit', 'write', []))
