@@ -10,7 +10,7 @@ export const CLUSTER_FAULTS = [
   'link cut',
   'packet loss',
 ] as const
-/** Deploys that change the shape. Only seeds with a store have them. */
+/** Deploys that change the shape. Only seeds with a full store have them. */
 export const SHAPE_FAULTS = ['deploy of a new shape', 'rollback'] as const
 export type ClusterFault = (typeof CLUSTER_FAULTS | typeof SHAPE_FAULTS)[number]
 
@@ -46,8 +46,8 @@ const REQUIRED = [
   'stale read',
   'feed value',
   'viewer changed node',
-  'seed with store',
-  'seed with load and save',
+  'seed with a full store',
+  'seed with only load and save',
   'delete: deleted',
   'delete: unchanged',
   'delete: CONNECTION_LOST',

@@ -1,17 +1,10 @@
 /** A simulated database with an atomic compare-and-set. A query that was sent goes on even if its node is killed. */
 import type { ShoalNode } from '../../../src/index.js'
-import {
-  type KeyedLoadSaveOptions,
-  type KeyedRow,
-  type KeyedStore,
-  memoryStore,
-  type SavedRow,
-  type Stored,
-} from '../../../src/keyed/index.js'
+import { type KeyedRow, type KeyedStore, memoryStore, type SavedRow } from '../../../src/keyed/index.js'
 import type { AttemptRecord, AttemptStore } from '../../../src/keyed/stores/store.js'
 import type { DatabaseFault } from './counters.js'
 import type { State } from './history.js'
-import { type Document, listOf, type Shape } from './shapes.js'
+import { listOf, type Shape } from './shapes.js'
 import type { World } from './world.js'
 
 interface Outage {
@@ -116,24 +109,6 @@ export class Database {
     }
   }
 
-  loadAndSave(node: ShoalNode): Pick<KeyedLoadSaveOptions<Document>, 'load' | 'save'> {
-    const store = this.store(node, 0)
-    const rowOf = ({ state, version }: Stored<Document>): SavedRow => ({
-      json: JSON.stringify(state),
-      version,
-      shape: 0,
-      dueAt: null,
-      alarms: null,
-    })
-    return {
-      async load(key) {
-        const row = await store.load(key)
-        return row?.json ? { state: JSON.parse(row.json), version: row.version } : undefined
-      },
-      save: (key, next, previous) => store.save(key, rowOf(next), previous && rowOf(previous)),
-    }
-  }
-
   async #query<Result>(key: string, execute: () => Result | PromiseLike<Result>): Promise<Result> {
     await this.#world.net.sleep(this.#oneWayMs())
     if (this.#meets('database down', key)) throw new Error('the database refused the connection')
@@ -212,7 +187,7 @@ export class Database {
   }
 
   #compareAndSet({ key, next, previous, releaseShape, sentAt }: Write): boolean {
-    const { net, history, counters, log, usesStore } = this.#world
+    const { net, history, counters, log } = this.#world
     if (!this.#rows.save(key, next, previous)) {
       counters.add('conflict')
       if (previous !== undefined && this.#purgedKeys.has(key)) counters.add('save expected a purged row')
@@ -227,17 +202,16 @@ export class Database {
       if (added.length === state.length) counters.add('deleted and created in one save')
       else if (next.shape > previous.shape) counters.add('row migrated')
     }
-    if (usesStore)
-      history.saves.push({
-        key,
-        state,
-        shape: next.shape,
-        alarms: JSON.parse(next.alarms ?? '{}'),
-        wallTime: sentAt,
-        releaseShape,
-      })
+    history.saves.push({
+      key,
+      state,
+      shape: next.shape,
+      alarms: JSON.parse(next.alarms ?? '{}'),
+      wallTime: sentAt,
+      releaseShape,
+    })
     // Before it repeats an alarm whose save has failed, shoal tests the store by saving the same state.
-    if (usesStore && next.json !== null && next.json === previous?.json) counters.add('test write')
+    if (next.json !== null && next.json === previous?.json) counters.add('test write')
     else if (history.pageKeys.has(key) && state.join() === listIn(previous).join())
       counters.add('save of only an alarm')
     else history.commits.push({ key, at: net.now(), state })

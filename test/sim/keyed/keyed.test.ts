@@ -19,7 +19,7 @@ it('keeps the guarantees of keyed state while saves conflict and fail', async ()
     'in doubt, stored',
     'update: rejected',
     'viewer changed node',
-    'seed with load and save',
+    'seed with only load and save',
     'delete: deleted',
     'alarm: updated',
     'alarm set again while two minor versions run',

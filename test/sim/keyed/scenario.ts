@@ -65,9 +65,9 @@ class Scenario {
     this.#application = new Application(world, this.#database)
     this.#cluster = new Cluster(world, this.#application)
     this.#keys = ['a', 'b', 'c', 'd'].map((letter) => `${letter}${seed}`)
-    world.counters.add(world.usesStore ? 'seed with store' : 'seed with load and save')
+    world.counters.add(world.hasFullStore ? 'seed with a full store' : 'seed with only load and save')
     if (world.tracksAttempts) world.counters.add('seed that tracks attempts')
-    if (world.usesStore) for (const key of this.#keys.slice(1, 3)) world.history.deletableKeys.add(key)
+    if (world.hasFullStore) for (const key of this.#keys.slice(1, 3)) world.history.deletableKeys.add(key)
   }
 
   async run(): Promise<void> {
@@ -196,7 +196,7 @@ class Scenario {
 
     // Queries are in flight when the fault begins, and new calls meet old copies when it ends.
     burstAt(0, key, 12, 100)
-    const clusterFault = world.pick(world.usesStore && world.chance(0.3) ? SHAPE_FAULTS : CLUSTER_FAULTS)
+    const clusterFault = world.pick(world.hasFullStore && world.chance(0.3) ? SHAPE_FAULTS : CLUSTER_FAULTS)
     at(60, () => this.#cluster.inject(clusterFault, key, durationMs))
     burstAt(durationMs, key, 12, 300)
     for (let burst = 0; burst < BURSTS_PER_ROUND; burst++)
@@ -217,11 +217,11 @@ class Scenario {
       burstAt(world.between(0, durationMs - 900), key, 100, 900)
     }
     // These keys get only one call, so no later save can make up for an alarm that the polls have missed.
-    for (let index = 0; world.usesStore && index < SINGLE_ALARMS_PER_ROUND; index++)
+    for (let index = 0; world.hasFullStore && index < SINGLE_ALARMS_PER_ROUND; index++)
       at(index % 2 === 0 ? 0 : world.between(0, durationMs), () => this.#call(`${key}-${round}-${index}`, 'set alarm'))
-    if (world.usesStore) at(world.between(0, durationMs), () => this.#deleteTwice(`${key}-${round}-deleted`))
+    if (world.hasFullStore) at(world.between(0, durationMs), () => this.#deleteTwice(`${key}-${round}-deleted`))
     // The edits of a page are so close together that they meet the handler of an earlier edit.
-    for (let index = 0; world.usesStore && index < PAGES_PER_ROUND; index++) {
+    for (let index = 0; world.hasFullStore && index < PAGES_PER_ROUND; index++) {
       const [page, fromMs] = [`page-${round}-${index}`, world.between(0, durationMs - 1_200)]
       world.history.pageKeys.add(page)
       for (let edit = 0; edit < EDITS_PER_PAGE; edit++)
@@ -243,7 +243,7 @@ class Scenario {
   #chooseAction(key: string): Action {
     const world = this.#world
     if (world.history.deletableKeys.has(key) && world.chance(0.15)) return world.pick(['delete', 'delete if even'])
-    if (world.usesStore && world.chance(0.15)) return 'set alarm'
+    if (world.hasFullStore && world.chance(0.15)) return 'set alarm'
     return world.chance(0.02) ? 'append forbidden' : world.pick(ACTIONS)
   }
 

@@ -1,7 +1,7 @@
 /** The keyed state of one server. It records its reads, updates, deletions and alarms for the checkers. */
 import type { Contract, ShoalNode } from '../../../src/index.js'
 import type { AlarmContext } from '../../../src/keyed/alarms/alarms.js'
-import { type KeyedState, type KeyedStoreState, keyedState, withAlarms } from '../../../src/keyed/index.js'
+import { type KeyedStoreState, keyedState, withAlarms } from '../../../src/keyed/index.js'
 import type { Limits } from '../../../src/keyed/options.js'
 import type { Database } from './database.js'
 import { ALARM_NAMES, type AlarmName, type Answer, failureOf, type Operation, type State } from './history.js'
@@ -46,14 +46,15 @@ class Rejection extends Error {
 
 export class Server {
   readonly #parts: ServerParts
-  readonly #lists: KeyedState<Document> | KeyedStoreState<Document>
+  readonly #lists: KeyedStoreState<Document>
   #hasCrashed = false
 
   constructor(parts: ServerParts) {
     this.#parts = parts
     const { world, database, node, contract, limits, shape } = parts
-    if (!world.usesStore) {
-      this.#lists = keyedState<Document>(node, contract, { ...database.loadAndSave(node), ...limits })
+    if (!world.hasFullStore) {
+      const { load, save } = database.store(node, 0)
+      this.#lists = keyedState<Document>(node, contract, { ...limits, store: { load, save } })
       return
     }
     const migrate = (old: Document): Document => documentOf(this.#read(old, 0), 1)
@@ -125,7 +126,6 @@ export class Server {
   }
 
   async #delete(key: string, action: Action): Promise<Answer> {
-    if (!('delete' in this.#lists)) throw new Error('only a seed with a store can delete')
     let state: State = []
     const isEven = (document: Document): boolean => {
       state = this.#read(document)

@@ -8,9 +8,9 @@ export class World {
   readonly net: TestNetwork
   readonly counters: Counters
   readonly history: History = emptyHistory()
-  /** Every fourth seed uses `load` and `save`, and so has no deletions, alarms or migrations. */
-  readonly usesStore: boolean
-  /** Whether the store tracks attempts, as it does in five of six seeds with a store. */
+  /** The store of every fourth seed has only `load` and `save`. Such a seed has no deletions, alarms or migrations. */
+  readonly hasFullStore: boolean
+  /** Whether the store tracks attempts, as it does in five of six seeds with a full store. */
   readonly tracksAttempts: boolean
   /** The alarms of this key crash their node. */
   crashingKey: string | undefined
@@ -24,8 +24,8 @@ export class World {
   constructor(seed: number, counters: Counters, print?: (line: string) => void) {
     this.#random = seededRandom(seed)
     this.net = createTestNetwork({ seed, latencyMs: this.pick([0.5, 2, 10]), jitterMs: 1 })
-    this.usesStore = seed % 4 !== 0
-    this.tracksAttempts = this.usesStore && seed % 8 !== 7
+    this.hasFullStore = seed % 4 !== 0
+    this.tracksAttempts = this.hasFullStore && seed % 8 !== 7
     this.counters = counters
     this.log = print && ((text) => print(`${this.net.now().toFixed(1).padStart(9)} ${text}`))
   }
