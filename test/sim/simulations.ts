@@ -55,6 +55,19 @@ export const SIMULATIONS: readonly Simulation[] = [
   { name: 'losses', file: 'events/losses-seeds.ts', summary: 'The counters of lost events and one-way calls' },
   { name: 'once', file: 'once/once-seeds.ts', summary: 'Jobs and workers of shoal/once' },
   {
+    name: 'outbox',
+    file: 'durable/outbox-seeds.ts',
+    summary: 'Durable events and repeated updates of shoal/keyed',
+    options: { '--bug NAME': 'Plant a bug, and stop at the first seed that catches it.' },
+  },
+  {
+    name: 'receipts',
+    file: 'durable/receipts-seeds.ts',
+    summary: 'Interleavings of updateOnce on three owners of one key',
+    runsFromSource: true,
+    options: { '--bug NAME': 'Plant a bug, and stop at the first seed that catches it.' },
+  },
+  {
     name: 'pods',
     file: 'load-control/pod-rollout-seeds.ts',
     summary: 'A rolling deploy of small pods',

@@ -1,0 +1,5 @@
+/** Runs a range of seeds of the simulation of durable events: `npm run sim -- outbox 1 300`. */
+import { OUTBOX } from './outbox-scenario.js'
+import { sweepFromCommandLine } from './sweep.js'
+
+await sweepFromCommandLine(OUTBOX)
