@@ -18,9 +18,16 @@ export const HOSTS: readonly number[] = [...LONG_LIVED, ...REPLACEABLE]
 /** Only guards against a hang. A busy machine must never reach this timeout. */
 const PATIENCE_MS = 300_000
 
+/**
+ * What a process runs. A program upgrades shoal in one deploy and uses its new features in the next, so only the last
+ * of these releases provides the wallets.
+ */
+export type Release = Version | 'current with wallets'
+
 export interface SoakProcess {
   readonly id: string
   readonly name: string
+  readonly release: Release
   readonly version: Version
   readonly journal: string
   readonly child: ManagedProcess<Requests>
@@ -60,9 +67,10 @@ export class Cluster {
   }
 
   /** Starts a process, and waits until it sends traffic. The node gets a new name unless `name` is given. */
-  async start(host: number, version: Version, name?: string): Promise<void> {
+  async start(host: number, release: Release, name?: string): Promise<void> {
     const { owner, network, program, libraries, folder, random, certificates, limitMemory } = this.#parts
     const id = `p${this.processes.length + 1}`
+    const version: Version = release === 'previous' ? 'previous' : 'current'
     const settings: Settings = {
       id,
       name: name ?? id,
@@ -76,6 +84,7 @@ export class Cluster {
       clientTls: certificates?.issue(`${id}-client`),
       seed: randomInt(random, 2 ** 31),
       isLongLived: LONG_LIVED.includes(host),
+      providesWallets: release === 'current with wallets',
     }
     const variables = certificates?.install(settings.name) ?? []
     const child = owner.fork<Requests>(program, {
@@ -95,7 +104,7 @@ export class Cluster {
         ...variables,
       ],
     })
-    const started = { id, name: settings.name, version, journal: settings.journal, child }
+    const started = { id, name: settings.name, release, version, journal: settings.journal, child }
     this.processes.push(started)
     this.#byHost.set(host, started)
     await this.request(host, 'members')

@@ -6,10 +6,14 @@ import { existsSync, linkSync, mkdirSync, readdirSync, readFileSync, rmSync, wri
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '../../src/base/random.js'
-import type { Stored } from '../../src/keyed/index.js'
 
 /** The state of a key: the IDs of its updates, in the order in which they were applied. */
 export type Updates = readonly string[]
+
+interface Stored<State> {
+  readonly state: State
+  readonly version: number
+}
 
 export class Database<State = Updates> {
   readonly #rows: string
@@ -66,13 +70,13 @@ export class Database<State = Updates> {
 }
 
 /** Runs a query that can be delayed or lost on its way to the database. So can its result. */
-export async function unreliably<Result>(random: Random, query: () => Result): Promise<Result> {
+export async function unreliably<Result>(random: Random, query: () => Result | PromiseLike<Result>): Promise<Result> {
   async function transmit(): Promise<void> {
     await sleep(random() * (random() < 0.05 ? 500 : 20))
     if (random() < 0.005) throw new Error('the query failed on purpose')
   }
   await transmit()
-  const result = query()
+  const result = await query()
   await transmit()
   return result
 }

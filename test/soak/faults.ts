@@ -4,8 +4,8 @@
  */
 import { type Random, randomInt, shuffle } from '../../src/base/random.js'
 import { pause } from '../support/until.js'
-import type { Fault, Version } from './checker.js'
-import { type Cluster, HOSTS, LONG_LIVED, REPLACEABLE } from './cluster.js'
+import type { Fault } from './checker.js'
+import { type Cluster, HOSTS, LONG_LIVED, REPLACEABLE, type Release } from './cluster.js'
 
 type Inject = (cluster: Cluster, random: Random) => Promise<void>
 
@@ -17,16 +17,16 @@ export const INJECT: Record<Fault, Inject> = {
   'one-way partition': (cluster, random) => partition(cluster, random, { isOneWay: true }),
   overload,
   renewal: (cluster) => cluster.renewCertificates(),
-  'rolling upgrade': (cluster) => deploy(cluster, 'current'),
+  'rolling upgrade': upgrade,
 }
 
 /** Kills a process, and restarts it under the same name and address, as a supervisor does. */
 async function kill(cluster: Cluster, random: Random): Promise<void> {
   const host = pick(REPLACEABLE, random)
-  const { version, name } = cluster.at(host)
+  const { release, name } = cluster.at(host)
   await cluster.kill(host)
   await cluster.untilSeen(pick(LONG_LIVED, random), host, 'suspect', 'dead')
-  await cluster.start(host, version, name)
+  await cluster.start(host, release, name)
 }
 
 /** Suspends any process until another node sees it in one of these states. */
@@ -57,12 +57,19 @@ async function overload(cluster: Cluster, random: Random): Promise<void> {
   await Promise.all(HOSTS.map((host) => cluster.request(host, 'setOverload', false)))
 }
 
-/** Replaces one process at a time, with a graceful shutdown. Skips processes that already run this version. */
-export async function deploy(cluster: Cluster, version: Version): Promise<void> {
-  for (const host of REPLACEABLE.filter((each) => cluster.at(each).version !== version)) {
+/** Upgrades shoal, and adds the wallets in a second deploy. The kill makes each round lose a provider of wallets. */
+async function upgrade(cluster: Cluster, random: Random): Promise<void> {
+  await deploy(cluster, 'current')
+  await deploy(cluster, 'current with wallets')
+  await kill(cluster, random)
+}
+
+/** Replaces one process at a time, with a graceful shutdown. Skips processes that already run this release. */
+export async function deploy(cluster: Cluster, release: Release): Promise<void> {
+  for (const host of REPLACEABLE.filter((each) => cluster.at(each).release !== release)) {
     await cluster.request(host, 'leave')
     await cluster.kill(host)
-    await cluster.start(host, version)
+    await cluster.start(host, release)
     await cluster.untilAllAlive()
   }
 }

@@ -5,6 +5,7 @@
  * then on, so SIGKILL cannot lose the record of a handler that has begun.
  */
 import { appendFileSync, openSync, readFileSync } from 'node:fs'
+import type { Delivery, Outcome, Transfer } from '../support/add-ons/wallet-ledger.js'
 
 /** The kinds of traffic, and whether one operation of that kind is allowed to run more than once. */
 export const MAY_REPEAT = {
@@ -27,6 +28,8 @@ export const MAY_REPEAT = {
   'shared feed': false,
   alarm: false,
   deletion: false,
+  // A transfer counts as executed each time that the group `credits` handles its event.
+  transfer: true,
   'HTTP request': false,
 } as const
 
@@ -66,6 +69,12 @@ export type Entry =
   | { readonly type: 'erasing'; readonly id: string; readonly list: string }
   /** `delete` has reported that it erased this list. */
   | { readonly type: 'erased'; readonly list: string }
+  /** The process is about to send this transfer for the first time. */
+  | { readonly type: 'transferring'; readonly transfer: Transfer }
+  /** A wallet has answered a transfer, or a repeat of that transfer. */
+  | { readonly type: 'transferred'; readonly id: string; readonly outcome: Outcome }
+  /** A group has handled the event of a transfer. */
+  | { readonly type: 'delivered'; readonly delivery: Delivery }
   /** The viewer of a shared feed has received its first item from this call of the gateway. */
   | { readonly type: 'viewed'; readonly id: string; readonly call: string }
   /** The process has begun a graceful shutdown, which ends its subscriptions. */

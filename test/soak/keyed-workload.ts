@@ -5,7 +5,7 @@ import type { RequestListener } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { randomInt } from '../../src/base/random.js'
-import type { KeyedLoadSaveOptions } from '../../src/keyed/index.js'
+import type { KeyedStore } from '../../src/keyed/index.js'
 import { type Updates, unreliably } from './database.js'
 import type { Answer, Kind } from './journal.js'
 import { checkState, followSharedFeed, type SharedItem, VIEWER_HEADER, viewOverHttp } from './viewer.js'
@@ -44,7 +44,7 @@ export async function startKeyedWorkload(parts: WorkloadParts): Promise<KeyedWor
     },
   )
 
-  const states = shoal.keyedState<Updates>(node, Accounts, { ...unreliableQueries(parts), maxKeys: 50 })
+  const states = shoal.keyedState<Updates>(node, Accounts, { store: unreliableStore(parts), maxKeys: 50 })
   await node.provide(Accounts, {
     append: (account, { id }) => states.update(account, (updates = []) => [...updates, id]),
     read(account, { id }) {
@@ -134,12 +134,17 @@ export function answerOfFailedUpdate(shoal: WorkloadParts['shoal'], error: unkno
   return { outcome: executed === 'no' ? 'no' : 'maybe', code: String(code) }
 }
 
-function unreliableQueries({ database, random, write }: WorkloadParts): KeyedLoadSaveOptions<Updates> {
+/** The service has no migrations, alarms or deletions, so the database needs only the state and the version of a row. */
+function unreliableStore({ database, random, write }: WorkloadParts): KeyedStore {
   return {
-    load: (key) => unreliably(random, () => database.load(key)),
-    save: (key, next) =>
+    load: (key) =>
       unreliably(random, () => {
-        const isSaved = database.save(key, next)
+        const row = database.load(key)
+        return row && { json: JSON.stringify(row.state), version: row.version, shape: 0 }
+      }),
+    save: (key, { json, version }) =>
+      unreliably(random, () => {
+        const isSaved = database.save(key, { state: JSON.parse(json!), version })
         if (!isSaved) write({ type: 'conflict' })
         return isSaved
       }),

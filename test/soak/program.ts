@@ -33,6 +33,8 @@ export interface Settings {
   readonly clientTls: RpcNodeOptions['tls']
   readonly seed: number
   readonly isLongLived: boolean
+  /** Whether the process uses `updateOnce` and `emit`, which the previous release lacks. */
+  readonly providesWallets: boolean
 }
 
 export interface Requests {
@@ -74,6 +76,7 @@ const TRAFFIC: Record<Exclude<Kind, 'logout' | 'user event'>, number> = {
   'shared feed': 0.04,
   alarm: 0.04,
   deletion: 0.03,
+  transfer: 0.1,
   'HTTP request': 0.7,
 }
 /** Under overload, this many slow operations are added in each tick. That is about twice the capacity of the services. */
@@ -83,7 +86,7 @@ const OVERLOAD_WAIT_MS = 2_000
 const PATIENCE_TICKS = 180_000 / TICK_MS
 
 const settings: Settings = JSON.parse(process.argv[2]!)
-const { name, host, hosts, feedHosts, databaseFolder, isLongLived } = settings
+const { name, host, hosts, feedHosts, databaseFolder, isLongLived, providesWallets } = settings
 const write = openJournal(settings.journal)
 const random = seededRandom(settings.seed)
 const shoal: typeof Library = await import(pathToFileURL(settings.library).href)
@@ -120,6 +123,8 @@ const workload = startWorkload({
   feedHosts,
   perform,
   isLongLived,
+  providesWallets,
+  isLeaving: () => isLeaving,
 })
 const { gateway, feedGateway } = await workload
 createServer(gateway).listen(HTTP_PORT, host)

@@ -8,7 +8,8 @@ import { ProcessOwner } from '../../harness/process.js'
 import { bundleRelease, isInHistory, LATEST_RELEASE } from '../../harness/releases.js'
 import { networkMissing } from '../../harness/switched-hosts.js'
 import { randomInt, seededRandom, shuffle } from '../../src/base/random.js'
-import { pause } from '../support/until.js'
+import { GROUPS, readSqliteWallets, walletsWaitingFor } from '../support/add-ons/wallet-ledger.js'
+import { pause, until } from '../support/until.js'
 import { Certificates } from './certificates.js'
 import { check, type Evidence, FAULTS, type Fault, MIB, type Sample } from './checker.js'
 import { Cluster, HOSTS, LONG_LIVED, REPLACEABLE } from './cluster.js'
@@ -19,6 +20,7 @@ import { checkKeyed, keyedCounts } from './keyed-checker.js'
 import { LINK, SoakNetwork } from './network.js'
 import { readHistories, savedReminders } from './reminder-store.js'
 import { report } from './report.js'
+import { checkWallets, ledgerOf, walletCounts, walletsFile } from './wallet-checker.js'
 
 const USAGE = 'Usage: npm run soak -- [--minutes 30] [--seed N] [--keys] [--memory MIB]'
 /** The time between faults. It is longer than the timeout of the calls that a fault has delayed. */
@@ -80,12 +82,14 @@ const entries = journals.flatMap((journal) => journal.entries)
 const histories = readHistories(folder)
 const savedUpdates = [...new Database(folder).latestStates().flat(), ...savedReminders(histories)]
 const evidence: Evidence = { journals, savedUpdates, faults, samples, minutes }
+const ledger = ledgerOf(entries, existsSync(walletsFile(folder)) ? readSqliteWallets(walletsFile(folder)) : [])
 const checks = [
   ...check(evidence),
   ...checkKeyed(entries, histories),
+  ...checkWallets(ledger),
   { rule: 'No process crashed, and the cluster recovered from every fault', violations: interruptions },
 ]
-console.log(`\n${report(evidence, checks, keyedCounts(entries, histories))}\n`)
+console.log(`\n${report(evidence, checks, { ...keyedCounts(entries, histories), ...walletCounts(ledger) })}\n`)
 if (checks.every(({ violations }) => violations.length === 0)) {
   rmSync(folder, { recursive: true })
   console.log('The soak passed.')
@@ -98,7 +102,7 @@ if (checks.every(({ violations }) => violations.length === 0)) {
 async function soak(): Promise<void> {
   const endAt = performance.now() + minutes * 60_000
   const isOver = (): boolean => faults.length >= FAULTS.length && performance.now() >= endAt
-  for (const host of HOSTS) await cluster.start(host, REPLACEABLE.includes(host) ? 'previous' : 'current')
+  for (const host of HOSTS) await cluster.start(host, REPLACEABLE.includes(host) ? 'previous' : 'current with wallets')
   await cluster.untilAllAlive()
   while (!isOver()) {
     // The rollback lets each round upgrade again, and exposes both versions to the faults.
@@ -108,6 +112,9 @@ async function soak(): Promise<void> {
   }
   await Promise.all(HOSTS.map((host) => cluster.request(host, 'finish')))
   await pause(LATE_EVENTS_MS)
+  const waiting = (): string[] =>
+    GROUPS.flatMap((group) => walletsWaitingFor(group, readSqliteWallets(walletsFile(folder))))
+  await until('no wallet has a pending event', () => waiting().length === 0, { every: 1_000, show: waiting })
 }
 
 async function injectAndRecover(fault: Fault): Promise<void> {

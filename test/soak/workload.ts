@@ -13,6 +13,7 @@ import { startKeyedWorkload } from './keyed-workload.js'
 import type * as Library from './library.js'
 import { startReminderWorkload } from './reminder-workload.js'
 import { Sessions } from './sessions.js'
+import { startWalletWorkload } from './wallet-workload.js'
 
 export const HTTP_PORT = 8080
 const TIMEOUT_MS = 5_000
@@ -51,6 +52,9 @@ export interface WorkloadParts {
   /** Runs an operation under a new ID, and records it in the journal. */
   readonly perform: (kind: Kind, waitMs: number, topic?: string, cause?: string) => Promise<Answer>
   readonly isLongLived: boolean
+  readonly providesWallets: boolean
+  /** Whether the node has begun its graceful shutdown. */
+  readonly isLeaving: () => boolean
 }
 
 export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
@@ -149,6 +153,7 @@ export async function startWorkload(parts: WorkloadParts): Promise<Workload> {
     operations: {
       ...keyed.operations,
       ...(await startReminderWorkload(parts)),
+      ...(await startWalletWorkload(parts)),
       call: async (task) => compare(await ledger.$with(callOptions(task)).charge(task), task.id),
       'nested call': async (task) => compare(await ledger.relay(task), task.id),
       'pooled call': async (task) => compare(await pool.query(task), task.id),
