@@ -1,7 +1,15 @@
 /** One process of `transfers.full.test.ts`: a provider of the wallets, a member of a group, or a client. */
 import { appendFileSync } from 'node:fs'
 import { serveRequests } from '../../../harness/serve-requests.js'
-import { closeOnSignal, createClient, createNode, defineService, event, isRpcError, method } from '../../../src/index.js'
+import {
+  closeOnSignal,
+  createClient,
+  createNode,
+  defineService,
+  event,
+  isRpcError,
+  method,
+} from '../../../src/index.js'
 import { keyedState, postgresStore, sqliteStore } from '../../../src/keyed/index.js'
 import type { Group, Outcome, Transfer } from '../../support/add-ons/wallet-ledger.js'
 import { WalletProgram } from '../../support/add-ons/wallets.js'
@@ -39,7 +47,9 @@ if (role === 'client') {
   const node = await createNode({ ...options, bind })
   closeOnSignal(node)
   if (role === 'wallets') {
-    const store = database.startsWith('postgres') ? postgresStore(database, 'wallets') : sqliteStore(database, 'wallets')
+    const store = database.startsWith('postgres')
+      ? postgresStore(database, 'wallets')
+      : sqliteStore(database, 'wallets')
     await program.provide(node, store)
   } else {
     // The write is synchronous, so SIGKILL cannot lose the record of an event that was acknowledged.

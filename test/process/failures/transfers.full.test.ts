@@ -94,7 +94,9 @@ class Deployment {
 
   /** Ignores an incomplete last line, whose process was killed before it could acknowledge the event. */
   readDeliveries(): Delivery[] {
-    const lines = this.#journals.filter(existsSync).flatMap((path) => readFileSync(path, 'utf8').split('\n').slice(0, -1))
+    const lines = this.#journals
+      .filter(existsSync)
+      .flatMap((path) => readFileSync(path, 'utf8').split('\n').slice(0, -1))
     return lines.map((line) => JSON.parse(line))
   }
 

@@ -31,7 +31,10 @@ function forLoadedEvents(edit: (events: unknown[]) => unknown): (rows: Rows) => 
 export const OUTBOX_BUGS: Readonly<Record<OutboxBugName, OutboxBug>> = {
   'lost-event': { rule: RULES.atomic, rows: forLoadedEvents((events) => events.splice(1, 1)) },
   'reversed-events': { rule: RULES.order, rows: forLoadedEvents((events) => events.reverse()) },
-  'lost-receipt': { rule: RULES.once, rows: (rows) => ({ load: (key) => (isReceipt(key) ? undefined : rows.load(key)) }) },
+  'lost-receipt': {
+    rule: RULES.once,
+    rows: (rows) => ({ load: (key) => (isReceipt(key) ? undefined : rows.load(key)) }),
+  },
   'no-compare-and-set': {
     rule: RULES.atomic,
     rows: (rows) => ({ save: (key, next) => rows.save(key, next, rows.load(key)) }),

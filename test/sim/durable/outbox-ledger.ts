@@ -76,7 +76,9 @@ export class Ledger {
   /** Call this after all events of the key were delivered. */
   checkKey(key: string, saved: Account | undefined): void {
     const world = this.#world
-    const [events = [], others] = GROUPS.map((group) => [...this.#handled[group].values()].filter((it) => it.key === key))
+    const [events = [], others] = GROUPS.map((group) =>
+      [...this.#handled[group].values()].filter((it) => it.key === key),
+    )
     world.check(isDeepStrictEqual(events, others), RULES.order, `the groups differ for ${key}`)
     let account: Account | undefined
     /** The balance after each event. */

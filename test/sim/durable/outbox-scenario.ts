@@ -147,7 +147,8 @@ class Scenario {
       this.#application.isStoreDown = false
       this.#net.heal()
     } else if (dice < 0.55) {
-      for (const each of this.#slots) if (each !== this.#mailer || !this.#losesMailer) this.#tasks.push(this.#start(each))
+      for (const each of this.#slots)
+        if (each !== this.#mailer || !this.#losesMailer) this.#tasks.push(this.#start(each))
     }
   }
 

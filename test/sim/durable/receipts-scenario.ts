@@ -196,7 +196,11 @@ class Scenario {
       .catch(({ code, message, data }: { code: string; message: string; data: { run: number } }) => {
         if (code === 'REJECTED') return data.run
         world.count(`error: ${code}`)
-        world.check(this.#hasFaults && ERRORS_OF_FAULTS.includes(code), 'only a fault fails a call', `${id}: ${message}`)
+        world.check(
+          this.#hasFaults && ERRORS_OF_FAULTS.includes(code),
+          'only a fault fails a call',
+          `${id}: ${message}`,
+        )
         return undefined
       })
     this.#pendingCalls--
@@ -243,7 +247,8 @@ class Scenario {
       return false
     }
     this.#savedKeys.add(key)
-    if (key === this.#key) for (const run of JSON.parse(next.json ?? '{}').runs ?? []) this.#runs[run]!.isDecision = true
+    if (key === this.#key)
+      for (const run of JSON.parse(next.json ?? '{}').runs ?? []) this.#runs[run]!.isDecision = true
     else world.count(next.json === null ? 'expired receipt' : next.version > 1 ? 'replaced receipt' : 'receipt')
     return true
   }
@@ -257,7 +262,11 @@ class Scenario {
       if (earlier === undefined) continue
       const gapMs = Math.round(run.at - earlier.at)
       this.#world.count('ID used again after it had expired')
-      this.#world.check(gapMs >= earlier.lifetimeMs - SKEW_MAX_MS, ONCE, `${run.id} was decided again after ${gapMs} ms`)
+      this.#world.check(
+        gapMs >= earlier.lifetimeMs - SKEW_MAX_MS,
+        ONCE,
+        `${run.id} was decided again after ${gapMs} ms`,
+      )
     }
   }
 

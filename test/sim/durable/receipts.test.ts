@@ -1,6 +1,12 @@
 /** A few seeds of the simulation of receipts, and its controls. `npm run sim -- receipts 1 1000` runs more. */
 import { expect, it } from 'vitest'
-import { IS_FULL_SUITE, IS_RELEASE_SUITE, itInFullSuite, itInReleaseSuite, longerForRelease } from '../../support/suite-size.js'
+import {
+  IS_FULL_SUITE,
+  IS_RELEASE_SUITE,
+  itInFullSuite,
+  itInReleaseSuite,
+  longerForRelease,
+} from '../../support/suite-size.js'
 import { RECEIPT_BUGS, type ReceiptBugName } from './receipts-bugs.js'
 import { RECEIPTS } from './receipts-scenario.js'
 import { sweep } from './sweep.js'

@@ -48,19 +48,27 @@ export class WalletProgram {
   async provide(node: main.ShoalNode, store: keyed.KeyedStore): Promise<void> {
     const Wallets = this.#contract
     const wallets = this.#shoal.keyedState<Wallet>(node, Wallets, { store })
-    await node.provide(Wallets, {
-      transfer: ({ id, from, to, amount }) =>
-        wallets.updateOnce(from, { id: `client:${id}`, input: { to, amount } }, ({ balance, debits } = NEW_WALLET) => {
-          if (balance < amount) throw Wallets.errors.TOO_LOW({ balance })
-          wallets.emit(Wallets.events.debited, { id, from, to, amount, debit: debits + 1 })
-          return { state: { balance: balance - amount, debits: debits + 1 }, result: debits + 1 }
-        }),
-      credit: ({ id, to, amount }) =>
-        wallets.updateOnce(to, { id, input: amount }, (wallet = NEW_WALLET) => ({
-          state: { ...wallet, balance: wallet.balance + amount },
-          result: undefined,
-        })),
-    }, { startTimeout: START_TIMEOUT_MS })
+    await node.provide(
+      Wallets,
+      {
+        transfer: ({ id, from, to, amount }) =>
+          wallets.updateOnce(
+            from,
+            { id: `client:${id}`, input: { to, amount } },
+            ({ balance, debits } = NEW_WALLET) => {
+              if (balance < amount) throw Wallets.errors.TOO_LOW({ balance })
+              wallets.emit(Wallets.events.debited, { id, from, to, amount, debit: debits + 1 })
+              return { state: { balance: balance - amount, debits: debits + 1 }, result: debits + 1 }
+            },
+          ),
+        credit: ({ id, to, amount }) =>
+          wallets.updateOnce(to, { id, input: amount }, (wallet = NEW_WALLET) => ({
+            state: { ...wallet, balance: wallet.balance + amount },
+            result: undefined,
+          })),
+      },
+      { startTimeout: START_TIMEOUT_MS },
+    )
   }
 
   /** Calls `record` at the end of each successful run of the group's handler. */
