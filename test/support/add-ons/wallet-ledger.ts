@@ -11,8 +11,8 @@ export type Group = (typeof GROUPS)[number]
 
 /** The balance of a wallet that has no row yet. */
 export const OPENING_BALANCE = 1_000
-/** Amounts are large enough that wallets run low, and reject some transfers. */
-const AMOUNT_MAX = 500
+/** Most amounts are small, so wallets can pay while a fault delays their credits. Many large amounts are rejected. */
+const AMOUNT_MAX = { small: 5, large: 2 * OPENING_BALANCE } as const
 
 /** Selects the wallets without their receipts, as the manual advises. Both SQLite and PostgreSQL accept this query. */
 export const SELECT_WALLETS = `SELECT id, state ->> 'balance' AS balance, shoal_alarms AS alarms FROM wallets
@@ -60,7 +60,8 @@ export interface LedgerCheck {
 
 export function randomTransfer(random: Random, id: string, walletCount: number): Transfer {
   const wallet = (): string => `wallet-${randomInt(random, walletCount)}`
-  return { id, from: wallet(), to: wallet(), amount: 1 + randomInt(random, AMOUNT_MAX) }
+  const amount = 1 + randomInt(random, AMOUNT_MAX[random() < 0.05 ? 'large' : 'small'])
+  return { id, from: wallet(), to: wallet(), amount }
 }
 
 export function readSqliteWallets(path: string): WalletRow[] {
