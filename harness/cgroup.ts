@@ -21,6 +21,12 @@ export class Cgroups {
     return this.#create('memory', 'memory.limit_in_bytes', mib * 2 ** 20)
   }
 
+  /** Returns the most memory that each cgroup has used, in the order of their creation. */
+  peaksMib(): number[] {
+    const peaks = this.#folders.map((folder) => readFileSync(join(folder, 'memory.max_usage_in_bytes'), 'utf8'))
+    return peaks.map((bytes) => Math.round(Number(bytes) / 2 ** 20))
+  }
+
   /** Removes the cgroups whose processes have exited. */
   remove(): void {
     for (const folder of this.#folders) tryOrUndefined(() => rmdirSync(folder))

@@ -175,3 +175,85 @@ describe('nodes with a small heap', () => {
     expect(await scenario(3)).toEqual(await scenario(3))
   })
 })
+
+describe('graphs of nested calls', () => {
+  /** One call of a graph. Its handler works for `ms`, and then makes the calls of `next` at the same time. */
+  interface Step {
+    readonly node: number
+    readonly method: string
+    readonly bytes: number
+    readonly ms: number
+    readonly next: readonly Step[]
+  }
+  const TIMEOUT_MS = 120_000
+  /** A heap limit of 4 MiB gives a budget of 2 MiB, with a reserve of 512 KiB. */
+  const HEAP_MIB = 4
+  const TEXT = 'x'.repeat(300_000)
+
+  async function scenario(seed: number) {
+    assumeHeapLimit(HEAP_MIB)
+    const random = seededRandom(seed)
+    const pick = <T>(choices: readonly T[]): T => choices[randomInt(random, choices.length)]!
+    await using net = createTestNetwork({ seed, latencyMs: 1 })
+    const nodes = [await net.node(), await net.node(), await net.node()].slice(0, 1 + (seed % 3))
+    const methods = ['a', 'b', 'c', 'd'].slice(0, 1 + (seed % 4))
+    const sizes = [10, 2_000, 60_000, pick([60_000, 150_000, 300_000]), 150_000]
+    const plan = (levels: number): Step => ({
+      node: randomInt(random, nodes.length),
+      method: pick(methods),
+      bytes: pick(sizes),
+      ms: pick([0, 20, 50]),
+      next: Array.from({ length: levels === 0 ? 0 : levels < 4 ? pick([1, 1, 2]) : 1 }, () => plan(levels - 1)),
+    })
+
+    const steps: Step[] = []
+    const endings = new Set<string>()
+    let mostUsed = 0
+    const call = async (from: ShoalNode, step: Step): Promise<void> => {
+      const args = [steps.push(step) - 1, TEXT.slice(0, step.bytes)]
+      const answer = from.callCb('graph', step.method, args, { nodes: [nodes[step.node]!.name], timeout: TIMEOUT_MS })
+      endings.add(await answer.then(() => 'ok', endingOf))
+    }
+    const endingOf = (error: unknown): string => {
+      if (!isRpcError(error, 'OVERLOADED')) return String(error)
+      return error.reason ?? (/cannot wait for an instance/.test(error.message) ? 'cannot wait' : error.message)
+    }
+    const balances = nodes.map((node) => {
+      const held = new Map<unknown, number>()
+      const budget = budgetOf(node)
+      const charge = budget.charge.bind(budget)
+      budget.charge = (account, heapBytes, outsideBytes = 0) => {
+        held.set(account, (held.get(account) ?? 0) + heapBytes + outsideBytes)
+        charge(account, heapBytes, outsideBytes)
+        mostUsed = Math.max(mostUsed, budget.used)
+      }
+      return held
+    })
+    for (const node of nodes) {
+      const run = async (id: number): Promise<void> => {
+        await net.sleep(steps[id]!.ms)
+        await Promise.all(steps[id]!.next.map((step) => call(node, step)))
+      }
+      await net.run(node.provide('graph', Object.fromEntries(methods.map((name) => [name, run]))))
+    }
+    await net.settled()
+
+    const startedAt = net.now()
+    const roots = Array.from({ length: 25 * nodes.length }, () => plan(pick([1, 1, 2, 2, 3, 3, 6, 30])))
+    await net.run(Promise.all(roots.map((root) => call(pick(nodes), root))))
+    const ms = net.now() - startedAt
+    await net.advance(1_000)
+    return { endings, mostUsed, ms, unreleased: balances.flatMap((held) => [...held].filter(([, bytes]) => bytes !== 0)) }
+  }
+
+  it.each(seeds(12, 3))('finish or are refused at once, and release every account (seed %i)', async (seed) => {
+    const { endings, mostUsed, ms, unreleased } = await scenario(seed)
+    console.log(seed, endings, mostUsed, ms)
+    expect([...endings].filter((ending) => ending !== 'too-deep' && ending !== 'cannot wait')).toEqual(['ok'])
+    expect(ms).toBeLessThan(TIMEOUT_MS / 4)
+    expect(mostUsed).toBeGreaterThan(1)
+    // Two and a half reserves are 0.625 of the limit, and one call can exceed them for each method at three depths.
+    expect(mostUsed).toBeLessThan(2.5)
+    expect(unreleased).toEqual([])
+  })
+})

@@ -89,7 +89,7 @@ export const RELEASE_ONLY: string[] = [
   'test/sim/workloads/weights.full.test.ts',
   'test/unit/{client/heap,events/backlog-growth}.full.test.ts',
   'test/unit/rpc/serving/{load-shedding,short-queue}.full.test.ts',
-  'test/process/memory/{floods,heap-leaks,logins,native-memory}.full.test.ts',
+  'test/process/memory/{container-floods,floods,heap-leaks,logins,native-memory}.full.test.ts',
   'test/process/memory/add-on-retention.test.ts',
   // These files wait for the long timeouts that the manual gives to PostgreSQL, nginx and PM2.
   'test/databases/pool-failures.full.test.ts',

@@ -1,0 +1,77 @@
+/**
+ * Floods processes that have the real memory limit of a container, with three times the data that fits into it. Some
+ * handlers finish meanwhile, so that there is garbage too. The kernel kills a process that exceeds its limit, and a
+ * request to that process then rejects.
+ */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { Cgroups, hasCgroups } from '../../../harness/cgroup.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
+import type { ContainerFloodRequests } from '../../support/observability/container-flood-program.js'
+import { until } from '../../support/until.js'
+
+const LIMIT_MS = 300_000
+const ROUNDS = 12
+
+const CELLS = [256, 512, 2_048].flatMap((mib) =>
+  ['the default heap', 'a heap of 75%'].flatMap((heap) =>
+    ['local', 'remote'].flatMap((where) => (['text', 'binary'] as const).map((type) => ({ mib, heap, where, type }))),
+  ),
+)
+
+describe.skipIf(!hasCgroups())('a flood in a container', () => {
+  const owner = new ProcessOwner()
+  let program: string
+  beforeAll(async () => {
+    program = process.env['PROGRAM'] ?? await owner.bundle('test/support/observability/container-flood-program.ts')
+  })
+  afterAll(() => owner.stop())
+
+  it.for(CELLS)(
+    'of $mib MiB with $heap: $where calls with $type data succeed or are refused, and every process survives',
+    { timeout: LIMIT_MS },
+    async ({ mib, heap, where, type }) => {
+      const cgroups = new Cgroups()
+      const processes: ManagedProcess<ContainerFloodRequests>[] = []
+      onTestFinished(async () => {
+        await Promise.all(processes.map((each) => each.kill()))
+        console.log(`${mib} MiB, ${heap}, ${where}, ${type}: peaks of ${cgroups.peaksMib().join(' and ')} MiB`)
+        cgroups.remove()
+      })
+      const fork = (name: string): ManagedProcess<ContainerFloodRequests> => {
+        const execArgv = heap === 'the default heap' ? [] : [`--max-old-space-size=${0.75 * mib}`]
+        const started = owner.fork<ContainerFloodRequests>(program, {
+          name,
+          execArgv,
+          wrapper: cgroups.withMemory(mib),
+        })
+        processes.push(started)
+        return started
+      }
+      const provider = fork('provider')
+      const address = await provider.request('start', [])
+      await provider.request('serve')
+      const source = where === 'local' ? provider : fork('source')
+      if (source !== provider) await source.request('start', [address])
+      await source.request('callOtherMethod')
+
+      for (let round = 0; round < ROUNDS; round++) {
+        await provider.request('finish', mib / 16)
+        await source.request('flood', type, mib / 4)
+      }
+      expect(await source.request('callOtherMethod')).toBe(2_000)
+      await provider.request('recover')
+
+      const hasEnded = async (): Promise<boolean> => {
+        const { ok = 0, OVERLOADED: refused = 0, ...others } = (await source.request('report')).endings
+        expect(others).toEqual({})
+        await provider.request('report')
+        return ok + refused === (ROUNDS * mib) / 4
+      }
+      await until('every call has ended', hasEnded, { within: LIMIT_MS / 2 })
+      const { endings } = await source.request('report')
+      expect(endings['ok']).toBeGreaterThan(mib / 2)
+      expect(endings['OVERLOADED']).toBeGreaterThan(0)
+      for (const each of processes) expect((await each.request('report')).budgetUsed).toBe(0)
+    },
+  )
+})
