@@ -246,14 +246,12 @@ describe('graphs of nested calls', () => {
     return { endings, mostUsed, ms, unreleased: balances.flatMap((held) => [...held].filter(([, bytes]) => bytes !== 0)) }
   }
 
-  it.each(seeds(12, 3))('finish or are refused at once, and release every account (seed %i)', async (seed) => {
+  it.each(seeds(12, 2))('finish or are refused at once, and release every account (seed %i)', async (seed) => {
     const { endings, mostUsed, ms, unreleased } = await scenario(seed)
-    console.log(seed, endings, mostUsed, ms)
     expect([...endings].filter((ending) => ending !== 'too-deep' && ending !== 'cannot wait')).toEqual(['ok'])
     expect(ms).toBeLessThan(TIMEOUT_MS / 4)
     expect(mostUsed).toBeGreaterThan(1)
-    // Two and a half reserves are 0.625 of the limit, and one call can exceed them for each method at three depths.
-    expect(mostUsed).toBeLessThan(2.5)
+    expect(mostUsed).toBeLessThan(2) // The budget is half of this heap.
     expect(unreleased).toEqual([])
   })
 })

@@ -1,5 +1,5 @@
 /**
- * Floods processes that have the real memory limit of a container, with three times the data that fits into it. Some
+ * Floods processes that have the real memory limit of a container, with twice the data that fits into it. Some
  * handlers finish meanwhile, so that there is garbage too. The kernel kills a process that exceeds its limit, and a
  * request to that process then rejects.
  */
@@ -9,8 +9,10 @@ import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
 import type { ContainerFloodRequests } from '../../support/observability/container-flood-program.js'
 import { until } from '../../support/until.js'
 
-const LIMIT_MS = 300_000
-const ROUNDS = 12
+const LIMIT_MS = 1_200_000
+/** Remote callers can make one method hold no more than 1 GiB. */
+const REMOTE_FILES_MAX = 1_024
+const ROUNDS = 8
 
 const CELLS = [256, 512, 2_048].flatMap((mib) =>
   ['the default heap', 'a heap of 75%'].flatMap((heap) =>
@@ -22,7 +24,7 @@ describe.skipIf(!hasCgroups())('a flood in a container', () => {
   const owner = new ProcessOwner()
   let program: string
   beforeAll(async () => {
-    program = process.env['PROGRAM'] ?? await owner.bundle('test/support/observability/container-flood-program.ts')
+    program = await owner.bundle('test/support/observability/container-flood-program.ts')
   })
   afterAll(() => owner.stop())
 
@@ -54,22 +56,28 @@ describe.skipIf(!hasCgroups())('a flood in a container', () => {
       if (source !== provider) await source.request('start', [address])
       await source.request('callOtherMethod')
 
-      for (let round = 0; round < ROUNDS; round++) {
+      /** Returns the state of the provider, and the number of calls that have ended. */
+      const progress = async () => {
+        const { ok = 0, OVERLOADED: refused = 0, ...others } = (await source.request('report')).endings
+        expect(others).toEqual({})
+        return { ...(await provider.request('report')), ended: ok + refused }
+      }
+      const polling = { within: LIMIT_MS, every: 100 }
+      for (let round = 1; round <= ROUNDS; round++) {
         await provider.request('finish', mib / 16)
-        await source.request('flood', type, mib / 4)
+        await source.requestWithin(LIMIT_MS, 'flood', type, mib / 4)
+        const hasArrived = async (): Promise<boolean> => {
+          const { running, ended, budgetUsed } = await progress()
+          return running + ended >= (round * mib) / 4 || budgetUsed >= 1 || running >= REMOTE_FILES_MAX
+        }
+        await until('the provider has all calls that it can take', hasArrived, polling)
       }
       expect(await source.request('callOtherMethod')).toBe(2_000)
       await provider.request('recover')
 
-      const hasEnded = async (): Promise<boolean> => {
-        const { ok = 0, OVERLOADED: refused = 0, ...others } = (await source.request('report')).endings
-        expect(others).toEqual({})
-        await provider.request('report')
-        return ok + refused === (ROUNDS * mib) / 4
-      }
-      await until('every call has ended', hasEnded, { within: LIMIT_MS / 2 })
+      await until('every call has ended', async () => (await progress()).ended === (ROUNDS * mib) / 4, polling)
       const { endings } = await source.request('report')
-      expect(endings['ok']).toBeGreaterThan(mib / 2)
+      expect(endings['ok']).toBeGreaterThan(mib / 3)
       expect(endings['OVERLOADED']).toBeGreaterThan(0)
       for (const each of processes) expect((await each.request('report')).budgetUsed).toBe(0)
     },

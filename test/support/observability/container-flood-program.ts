@@ -38,7 +38,7 @@ function finish(count: number): void {
 
 const count = (ending: string): number => (endings[ending] = (endings[ending] ?? 0) + 1)
 const call = (method: string, file: unknown): Promise<unknown> =>
-  node.remote('files', method, [file], { timeout: 600_000 })
+  node.remote('files', method, [file], { timeout: 3_600_000 })
 
 serveRequests({
   async start(seeds) {

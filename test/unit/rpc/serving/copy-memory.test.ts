@@ -1,0 +1,148 @@
+/** The memory of the copies that calls make of their arguments and results. */
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { budgetOf } from '../../../../src/base/memory-budget.js'
+import { isRpcError, type ShoalNode } from '../../../../src/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { MIB, newBudget } from '../../../support/budgets.js'
+import { assumeHeapLimit } from '../../../support/heap-limit.js'
+
+const FILE = Buffer.alloc(MIB / 8, 1)
+const TEXT = 't'.repeat(MIB / 8)
+
+let net: TestNetwork
+
+/** In a container of 6 MiB, the heap and the memory outside it may take 2 MiB together. */
+async function nodeIn(containerMib: number): Promise<ShoalNode> {
+  vi.spyOn(process, 'constrainedMemory').mockReturnValue(containerMib * MIB)
+  const node = await net.node()
+  node.on('fault', () => {})
+  return node
+}
+
+const endingOf = (call: Promise<unknown>): Promise<unknown> =>
+  call.catch((error) => (isRpcError(error) ? `${error.code} ${error.executed}: ${error.message}` : error))
+const times = <T>(count: number, call: (index: number) => Promise<T>): Promise<T[]> =>
+  Promise.all(Array.from({ length: count }, (_, index) => call(index)))
+
+beforeEach(() => {
+  assumeHeapLimit(16)
+  net = createTestNetwork({ seed: 1 })
+})
+
+afterEach(async () => {
+  await net.close()
+  vi.unstubAllEnvs()
+  vi.restoreAllMocks()
+})
+
+it.each([
+  [128, 43],
+  [256, 96],
+  [512, 288],
+  [2_048, 1_365],
+])('in a container of %i MiB, the heap and the memory outside it may take %i MiB together', (mib, sharedMib) => {
+  const budget = newBudget(4_096, mib)
+  budget.charge('work', (sharedMib / 2 - 1) * MIB, (sharedMib / 2) * MIB)
+  expect(budget.used).toBeLessThan(1)
+  budget.charge('work', 2 * MIB)
+  expect(budget.used).toBeGreaterThan(1)
+  budget.charge('work', 0, (mib / 12) * MIB)
+  expect([budget.admits('work'), budget.admits('other work')]).toEqual([false, true])
+})
+
+describe("the caller's serialized copy of the arguments", () => {
+  const save = (): Promise<string> => net.sleep(1_000).then(() => 'saved')
+
+  it.each([{}, { oneWay: true }])('is charged for a local call with the options %o', async (options) => {
+    const node = await nodeIn(6)
+    await net.run(node.provide('files', { save }))
+    const calls = times(4, () => node.callCb('files', 'save', [FILE], options))
+    expect(budgetOf(node).used).toBeCloseTo(0.5, 1)
+    await net.run(Promise.all([calls, net.sleep(2_000)]))
+    expect(budgetOf(node).used).toBe(0)
+  })
+
+  it.each(['local', 'remote'])('is charged once for a %s call that has waited for a slot', async (where) => {
+    const node = await nodeIn(6)
+    const provider = where === 'local' ? node : await nodeIn(1_024)
+    await net.run(provider.provide('files', { save }, { maxInFlight: 1 }))
+    await net.settled()
+    const calls = times(2, () => node.callCb('files', 'save', [FILE]))
+    await net.advance(1_500)
+    expect(budgetOf(node).used * 16).toBeCloseTo(where === 'local' ? 2 : 1, 0)
+    expect(await net.run(calls)).toEqual(['saved', 'saved'])
+  })
+
+  it.each(['callCb', 'callCbAll'] as const)(
+    'makes %s fail at once if the running remote calls fill the budget, while other methods keep working',
+    async (entryPoint) => {
+      const [node, ...providers] = [await nodeIn(6), await nodeIn(1_024), await nodeIn(1_024)]
+      for (const provider of providers) await net.run(provider.provide('files', { save, scan: save }))
+      await net.settled()
+      const calls = times(30, () => endingOf(node[entryPoint]('files', 'save', [FILE])))
+      expect(await net.run(node.callCb('files', 'scan', [FILE]))).toBe('saved')
+      const refused = (await net.run(calls)).filter((ending) => String(ending).startsWith('OVERLOADED'))
+      expect(refused).toEqual(Array(14).fill(expect.stringMatching(/^OVERLOADED no: .*the running calls to files\.save/)))
+      expect(budgetOf(node).used).toBe(0)
+    },
+  )
+
+  it('stays intact for another attempt after a connection has sent it in fragments', async () => {
+    const [node, provider] = [await nodeIn(1_024), await nodeIn(1_024)]
+    const sum = (file: Buffer) => net.sleep(100).then(() => file.reduce((total, byte) => total + byte, 0))
+    await net.run(provider.provide('files', { sum }, { maxInFlight: 1 }))
+    await net.settled()
+    const sumOf = (byte: number) => node.callCb('files', 'sum', [Buffer.alloc(MIB, byte)], { timeout: 60_000 })
+    const calls = times(4, (at) => net.sleep(20 * at).then(() => sumOf(at + 1)))
+    expect(await net.run(calls)).toEqual([MIB, 2 * MIB, 3 * MIB, 4 * MIB])
+  })
+})
+
+describe('a burst of local results', () => {
+  /** A sixteenth of the heap limit holds 8 such results. */
+  async function start(containerMib: number, result: () => unknown): Promise<ShoalNode> {
+    const node = await nodeIn(containerMib)
+    await net.run(node.provide('prices', { list: result }))
+    return node
+  }
+
+  async function countBeforeNextTurn(calls: Promise<unknown>[]): Promise<number> {
+    let count = 0
+    for (const call of calls) void call.then(() => count++)
+    for (let step = 0; step < 1_000; step++) await undefined
+    return count
+  }
+
+  it('is copied at once up to a sixteenth of the heap, and later with the state at each call', async () => {
+    const state = { version: 0, text: TEXT, bytes: Buffer.from('a'), at: new Date(0) }
+    const node = await start(1_024, () => Object.assign(state, { version: state.version + 1 }))
+    const calls = Array.from({ length: 30 }, () => node.callCb('prices', 'list', []))
+    expect(await countBeforeNextTurn(calls)).toBe(8)
+    expect(budgetOf(node).used).toBeGreaterThan(0)
+    const results = await net.run(Promise.all(calls))
+    expect(results).toStrictEqual(calls.map((_, at) => ({ ...state, version: at + 1 })))
+    expect(budgetOf(node).used).toBe(0)
+  })
+
+  it('does not delay calls that are awaited one by one', async () => {
+    const node = await start(1_024, () => TEXT)
+    const inOrder = async (): Promise<void> => {
+      for (let count = 0; count < 20; count++) await node.callCb('prices', 'list', [])
+    }
+    expect(await countBeforeNextTurn([inOrder()])).toBe(1)
+  })
+
+  it('does not delay binary results, which would only be kept twice', async () => {
+    const node = await start(1_024, () => FILE)
+    expect(await countBeforeNextTurn(Array.from({ length: 30 }, () => node.callCb('prices', 'list', [])))).toBe(30)
+  })
+
+  it('fails the calls whose results do not fit into the budget, and does not repeat them', async () => {
+    let runs = 0
+    const node = await start(6, () => ++runs && TEXT)
+    const endings = await net.run(times(30, () => endingOf(node.remote('prices', 'list', [], { idempotent: true }))))
+    const refused = endings.filter((ending) => ending !== TEXT)
+    expect(refused).toEqual(Array(6).fill(expect.stringMatching(/^OVERLOADED yes: .*the unread results of local calls/)))
+    expect([runs, budgetOf(node).used]).toEqual([30, 0])
+  })
+})
