@@ -243,7 +243,12 @@ describe('graphs of nested calls', () => {
     await net.run(Promise.all(roots.map((root) => call(pick(nodes), root))))
     const ms = net.now() - startedAt
     await net.advance(1_000)
-    return { endings, mostUsed, ms, unreleased: balances.flatMap((held) => [...held].filter(([, bytes]) => bytes !== 0)) }
+    return {
+      endings,
+      mostUsed,
+      ms,
+      unreleased: balances.flatMap((held) => [...held].filter(([, bytes]) => bytes !== 0)),
+    }
   }
 
   it.each(seeds(12, 2))('finish or are refused at once, and release every account (seed %i)', async (seed) => {

@@ -39,15 +39,26 @@ it.each([
   [128, 43],
   [256, 96],
   [512, 288],
-  [2_048, 1_365],
+  [4_096, 2_731],
 ])('in a container of %i MiB, the heap and the memory outside it may take %i MiB together', (mib, sharedMib) => {
-  const budget = newBudget(4_096, mib)
-  budget.charge('work', (sharedMib / 2 - 1) * MIB, (sharedMib / 2) * MIB)
+  const budget = newBudget(mib / 2, mib)
+  budget.charge('work', (0.4 * sharedMib - 1) * MIB, 0.6 * sharedMib * MIB)
   expect(budget.used).toBeLessThan(1)
   budget.charge('work', 2 * MIB)
   expect(budget.used).toBeGreaterThan(1)
   budget.charge('work', 0, (mib / 12) * MIB)
   expect([budget.admits('work'), budget.admits('other work')]).toEqual([false, true])
+})
+
+it('leaves room in a container for the garbage of a large heap, and still admits work that is only in the heap', () => {
+  const budget = newBudget(1_536, 2_048)
+  budget.charge('texts', 600 * MIB)
+  budget.charge('copies', 0, 440 * MIB)
+  expect(budget.admits('copies')).toBe(true)
+  budget.charge('copies', 0, 10 * MIB)
+  expect([budget.admits('copies'), budget.admits('texts')]).toEqual([false, true])
+  budget.charge('texts', -600 * MIB)
+  expect(budget.admits('copies')).toBe(true)
 })
 
 describe("the caller's serialized copy of the arguments", () => {
@@ -82,7 +93,9 @@ describe("the caller's serialized copy of the arguments", () => {
       const calls = times(30, () => endingOf(node[entryPoint]('files', 'save', [FILE])))
       expect(await net.run(node.callCb('files', 'scan', [FILE]))).toBe('saved')
       const refused = (await net.run(calls)).filter((ending) => String(ending).startsWith('OVERLOADED'))
-      expect(refused).toEqual(Array(14).fill(expect.stringMatching(/^OVERLOADED no: .*the running calls to files\.save/)))
+      expect(refused).toEqual(
+        Array(14).fill(expect.stringMatching(/^OVERLOADED no: .*the running calls to files\.save/)),
+      )
       expect(budgetOf(node).used).toBe(0)
     },
   )
@@ -142,7 +155,9 @@ describe('a burst of local results', () => {
     const node = await start(6, () => ++runs && TEXT)
     const endings = await net.run(times(30, () => endingOf(node.remote('prices', 'list', [], { idempotent: true }))))
     const refused = endings.filter((ending) => ending !== TEXT)
-    expect(refused).toEqual(Array(6).fill(expect.stringMatching(/^OVERLOADED yes: .*the unread results of local calls/)))
+    expect(refused).toEqual(
+      Array(6).fill(expect.stringMatching(/^OVERLOADED yes: .*the unread results of local calls/)),
+    )
     expect([runs, budgetOf(node).used]).toEqual([30, 0])
   })
 })
