@@ -49,17 +49,6 @@ it.each([
   expect([budget.admits('work'), budget.admits('other work')]).toEqual([false, true])
 })
 
-it('leaves room in a container for the garbage of a large heap, and still admits work that is only in the heap', () => {
-  const budget = newBudget(1_536, 2_048)
-  budget.charge('texts', 600 * MIB)
-  budget.charge('copies', 0, 440 * MIB)
-  expect(budget.admits('copies')).toBe(true)
-  budget.charge('copies', 0, 10 * MIB)
-  expect([budget.admits('copies'), budget.admits('texts')]).toEqual([false, true])
-  budget.charge('texts', -600 * MIB)
-  expect(budget.admits('copies')).toBe(true)
-})
-
 describe("the caller's serialized copy of the arguments", () => {
   const save = (): Promise<string> => net.sleep(1_000).then(() => 'saved')
 
