@@ -22,8 +22,6 @@ export interface QueuedMessage {
    * The rest of the body. It is split only when sent, because hundreds of early views would reach the old generation.
    */
   readonly rest: Uint8Array
-  /** The buffer of `rest` if its owner still needs it, so that it must not be reused. */
-  lent: ArrayBufferLike | undefined
   sentCount: number
   isSent: boolean
 }
@@ -78,7 +76,7 @@ export class FragmentQueue {
 
   /** Queues a message and takes ownership of its buffers. If `rest` is empty, there must be at least one fragment. */
   push(kind: number, id: number, fragments: readonly Uint8Array[], rest: Uint8Array = EMPTY_BYTES): QueuedMessage {
-    const message: QueuedMessage = { kind, id, fragments, rest, lent: undefined, sentCount: 0, isSent: false }
+    const message: QueuedMessage = { kind, id, fragments, rest, sentCount: 0, isSent: false }
     const lane = this.#lanes.get(id)
     if (lane === undefined) this.#lanes.set(id, this.#rotation.add({ id, messages: [message] }))
     else lane.value.messages.push(message)

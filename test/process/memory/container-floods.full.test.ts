@@ -1,5 +1,5 @@
 /**
- * Floods processes that have the real memory limit of a container, with twice the data that fits into it. Some
+ * Floods a provider that has the real memory limit of a container, with twice the data that fits into it. Some
  * handlers finish meanwhile, so that there is garbage too. The kernel kills a process that exceeds its limit, and a
  * request to that process then rejects.
  */
@@ -29,30 +29,26 @@ describe.skipIf(!hasCgroups())('a flood in a container', () => {
   afterAll(() => owner.stop())
 
   it.for(CELLS)(
-    'of $mib MiB with $heap: $where calls with $type data succeed or are refused, and every process survives',
+    'of $mib MiB with $heap: $where calls with $type data succeed or are refused, and the provider survives',
     { timeout: LIMIT_MS },
     async ({ mib, heap, where, type }) => {
       const cgroups = new Cgroups()
       const processes: ManagedProcess<ContainerFloodRequests>[] = []
       onTestFinished(async () => {
         await Promise.all(processes.map((each) => each.kill()))
-        console.log(`${mib} MiB, ${heap}, ${where}, ${type}: peaks of ${cgroups.peaksMib().join(' and ')} MiB`)
+        console.log(`${mib} MiB, ${heap}, ${where}, ${type}: a peak of ${cgroups.peaksMib()} MiB`)
         cgroups.remove()
       })
-      const fork = (name: string): ManagedProcess<ContainerFloodRequests> => {
-        const execArgv = heap === 'the default heap' ? [] : [`--max-old-space-size=${0.75 * mib}`]
-        const started = owner.fork<ContainerFloodRequests>(program, {
-          name,
-          execArgv,
-          wrapper: cgroups.withMemory(mib),
-        })
+      const fork = (options: Parameters<ProcessOwner['fork']>[1]): ManagedProcess<ContainerFloodRequests> => {
+        const started = owner.fork<ContainerFloodRequests>(program, options)
         processes.push(started)
         return started
       }
-      const provider = fork('provider')
+      const execArgv = heap === 'the default heap' ? [] : [`--max-old-space-size=${0.75 * mib}`]
+      const provider = fork({ name: 'provider', execArgv, wrapper: cgroups.withMemory(mib) })
       const address = await provider.request('start', [])
       await provider.request('serve')
-      const source = where === 'local' ? provider : fork('source')
+      const source = where === 'local' ? provider : fork({ name: 'source' })
       if (source !== provider) await source.request('start', [address])
       await source.request('callOtherMethod')
 
@@ -78,7 +74,9 @@ describe.skipIf(!hasCgroups())('a flood in a container', () => {
       await until('every call has ended', async () => (await progress()).ended === (ROUNDS * mib) / 4, polling)
       const { endings } = await source.request('report')
       expect(endings['ok']).toBeGreaterThan(mib / 3)
-      expect(endings['OVERLOADED']).toBeGreaterThan(0)
+      // A remote caller has the memory of the whole machine, in which all its calls can wait.
+      if (where === 'local') expect(endings['OVERLOADED']).toBeGreaterThan(0)
+      else expect(endings).toEqual({ ok: (ROUNDS * mib) / 4 })
       for (const each of processes) expect((await each.request('report')).budgetUsed).toBe(0)
     },
   )

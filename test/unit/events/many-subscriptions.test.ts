@@ -133,7 +133,7 @@ describe('the pause after the announcement of 1,500 subscriptions', () => {
   it('hides no subscription from an event that a state has saved on the same node', async () => {
     await startPause()
     await subscribe('saved')
-    await net.run(relayOf(web).copy({ id: '1', name: 'saved', data: null }, []))
+    await net.run(relayOf(web).copy({ id: '1', name: 'saved', service: 'web', data: null }, []))
     await net.advance(100)
     expect(received).toEqual(['saved'])
   })

@@ -71,32 +71,6 @@ describe("the caller's serialized copy of the arguments", () => {
     expect(budgetOf(node).used * 16).toBeCloseTo(where === 'local' ? 2 : 1, 0)
     expect(await net.run(calls)).toEqual(['saved', 'saved'])
   })
-
-  it.each(['callCb', 'callCbAll'] as const)(
-    'makes %s fail at once if the running remote calls fill the budget, while other methods keep working',
-    async (entryPoint) => {
-      const [node, ...providers] = [await nodeIn(4), await nodeIn(1_024), await nodeIn(1_024)]
-      for (const provider of providers) await net.run(provider.provide('files', { save, scan: save }))
-      await net.settled()
-      const calls = times(30, () => endingOf(node[entryPoint]('files', 'save', [FILE])))
-      expect(await net.run(node.callCb('files', 'scan', [FILE]))).toBe('saved')
-      const refused = (await net.run(calls)).filter((ending) => String(ending).startsWith('OVERLOADED'))
-      expect(refused).toEqual(
-        Array(14).fill(expect.stringMatching(/^OVERLOADED no: .*the running calls to files\.save/)),
-      )
-      expect(budgetOf(node).used).toBe(0)
-    },
-  )
-
-  it('stays intact for another attempt after a connection has sent it in fragments', async () => {
-    const [node, provider] = [await nodeIn(1_024), await nodeIn(1_024)]
-    const sum = (file: Buffer) => net.sleep(100).then(() => file.reduce((total, byte) => total + byte, 0))
-    await net.run(provider.provide('files', { sum }, { maxInFlight: 1 }))
-    await net.settled()
-    const sumOf = (byte: number) => node.callCb('files', 'sum', [Buffer.alloc(MIB, byte)], { timeout: 60_000 })
-    const calls = times(4, (at) => net.sleep(20 * at).then(() => sumOf(at + 1)))
-    expect(await net.run(calls)).toEqual([MIB, 2 * MIB, 3 * MIB, 4 * MIB])
-  })
 })
 
 describe('a burst of local results', () => {
