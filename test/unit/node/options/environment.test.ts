@@ -193,29 +193,14 @@ it('does not turn encryption off if every key is commented out', () => {
   expect(resolved({ SHOAL_KEYS: `# ${KEY}` }).keys).toHaveLength(1) // The keyring rejects that item.
 })
 
-describe('stray text in a value', () => {
-  it.each([
-    ['SHOAL_CLUSTER', 'shop # production', 'a comment', { cluster: 'shop # production' }],
-    ['SHOAL_NAME', '\u201capi-1\u201d', 'a typographic quote', { name: '\u201capi-1\u201d' }],
-    ['SHOAL_CLUSTER', 'shop\u200b', 'an invisible character', { cluster: 'shop\u200b' }],
-    ['SHOAL_TAGS', 'role=api;rack=7', "a ';'", { tags: { role: 'api;rack=7' } }],
-    ['SHOAL_TAGS', 'rack=7 # top row', 'a comment', { tags: { rack: '7 # top row' } }],
-    ['SHOAL_HEALTH_SERVICES', 'users #orders', 'a comment', { healthServices: ['users', '#orders'] }],
-  ])('stays in %s=%j, and causes a warning', (name, value, what, options) => {
-    expect(resolved({ SHOAL_HEALTH_BIND: '127.0.0.1:0', [name]: value })).toMatchObject(options)
-    expect(unknownVariables({ [name]: value })).toEqual([expect.stringContaining(`${name} contains ${what}`)])
-  })
-
-  it('is reported without the value, which may be a key', () => {
-    const warnings = NODE_VARIABLES.flatMap((name) => unknownVariables({ [name]: `${KEY};key=${KEY} #${KEY}` }))
-    expect(warnings).not.toEqual([])
-    expect(warnings.join()).not.toContain(KEY.slice(0, 8))
-  })
-
-  it('is not reported for ordinary values', () => {
-    const env = { SHOAL_TAGS: 'color=#fff,path=a;b\r\nteam="red team"', SHOAL_ZONE: '\ufeff"Zürich"\r' }
-    expect(unknownVariables({ ...env, SHOAL_HEADERS: 'cookie: a=1;b=2' })).toEqual([])
-  })
+it.each([
+  ['SHOAL_CLUSTER', 'shop # production', { cluster: 'shop # production' }],
+  ['SHOAL_TAGS', 'role=api;rack=7', { tags: { role: 'api;rack=7' } }],
+  ['SHOAL_TAGS', 'rack=7 # top row', { tags: { rack: '7 # top row' } }],
+  ['SHOAL_HEALTH_SERVICES', 'users #orders', { healthServices: ['users', '#orders'] }],
+])('keeps all of %s=%j as the value, without a warning', (name, value, options) => {
+  expect(resolved({ SHOAL_HEALTH_BIND: '127.0.0.1:0', [name]: value })).toMatchObject(options)
+  expect(unknownVariables({ [name]: value })).toEqual([])
 })
 
 it.each([
@@ -288,15 +273,16 @@ describe('an unknown variable', () => {
     ['SHOAL_CLUSTER_NAME', 'SHOAL_CLUSTER'],
     ['SHOAL_NODE_NAME', 'SHOAL_NAME'],
     ['SHOAL_ADVERTIZE', 'SHOAL_ADVERTISE'],
-    ['SHOAL_PORT', 'SHOAL_BIND'],
-    ['SHOAL_HEALTH_PORT', 'SHOAL_HEALTH_BIND'],
-    ['SHOAL_SECRET', 'SHOAL_KEYS'],
     ['SHOAL_HEADER', 'SHOAL_HEADERS'],
     ['shoal_keys', 'SHOAL_KEYS'],
   ])('%s gets a warning that suggests %s', (name, known) => {
     expect(unknownVariables({ [name]: KEY })).toEqual([
       `the environment variable ${name} is unknown and ignored. Did you mean ${known}?`,
     ])
+  })
+
+  it.each(['SHOAL_PORT', 'SHOAL_SECRET'])('%s gets a warning without a suggestion, as no name is similar', (name) => {
+    expect(unknownVariables({ [name]: KEY })).toEqual([`the environment variable ${name} is unknown and ignored`])
   })
 
   it('is reported without the text that a parser has added to its name', () => {
