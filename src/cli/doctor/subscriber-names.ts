@@ -15,3 +15,8 @@ export function nameSubscriber(message: string, report?: NodeReport): string {
     return `a subscriber of '${pattern}'${names.length === 0 ? '' : ` (subscribed groups: ${quoteNames(names)})`}`
   })
 }
+
+/** Returns the word after `service.` in a message from a node, or ''. It is a method, or part of a name such as `users.1`. */
+export function methodNamedIn(message: string, service: string): string {
+  return message.split(`${service}.`)[1]?.split(/[\s,;']|: /)[0] ?? ''
+}

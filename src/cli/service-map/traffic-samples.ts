@@ -52,6 +52,8 @@ export interface Trial {
 }
 
 export const TRAFFIC_WINDOW_MS = 10_000
+/** A one-off verdict takes this many samples of a second, because one second has too few calls. */
+export const TRAFFIC_SAMPLES = 3
 /** The approximate memory for the traffic of all nodes. Each node gets an equal share. */
 export const TRAFFIC_BYTES_MAX: number = 64 * 2 ** 20
 

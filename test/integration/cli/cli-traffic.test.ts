@@ -25,7 +25,7 @@ it('top and doctor name the slow service, and not the service that waits for it'
     const { services } = JSON.parse(json?.out ?? '') as { services: MapVertex[] }
     const verdicts = Object.fromEntries(services.map(({ name, verdict }) => [name, verdict]))
     expect(verdicts).toMatchObject({ payments: 'cause', checkout: 'waiting' })
-    expect(doctor?.out).toMatch(/note +latency +'payments\.charge' takes \d+ ms on 'back-1'/)
+    expect(doctor?.out).toMatch(/note +causes +'payments\.charge' on 'back-1': own work takes \d+ ms/)
     expect(doctor?.out).not.toContain('checkout.place')
   })
 })

@@ -50,8 +50,8 @@ const KINDS: Record<Exclude<Fault, 'none' | 'bursts'>, RegExp> = {
   'failing consumer': /\d+% fail|REMOTE/,
   'slow consumer': /own work takes|members are slow/,
   'refusing consumer': /members refuse the events: UNAUTHORIZED/,
-  'flooding client': /from clients|the client 'backfill'/,
-  'slow database': /own work takes|not counting its shoal calls/,
+  'flooding client': /from clients|'backfill' makes [6-9]\d %/,
+  'slow database': /own work takes/,
 }
 
 export interface Incident {

@@ -2,14 +2,14 @@
 import { systemClock } from '../../../src/base/clock.js'
 import { diagnose } from '../../../src/cli/doctor/diagnosis.js'
 import { confirmFindings, type Finding, limitFindings } from '../../../src/cli/doctor/finding.js'
-import { mayBeSlow } from '../../../src/cli/doctor/latency.js'
 import { tryParseReport, tryParseStats } from '../../../src/cli/doctor/responses.js'
-import type { Probe } from '../../../src/cli/doctor/snapshot.js'
+import { isServing, type Probe } from '../../../src/cli/doctor/snapshot.js'
 import { serviceMapOf } from '../../../src/cli/service-map/service-map.js'
 import { mapJson } from '../../../src/cli/service-map/service-map-table.js'
 import type { MapVertex, ServiceMapView } from '../../../src/cli/service-map/service-map-view.js'
-import { TRAFFIC_BYTES_MAX, tryParseTraffic } from '../../../src/cli/service-map/traffic-samples.js'
+import { TRAFFIC_BYTES_MAX, TRAFFIC_SAMPLES, tryParseTraffic } from '../../../src/cli/service-map/traffic-samples.js'
 import { StatsBoard } from '../../../src/cli/stats-board.js'
+import { tryParseUnfinished } from '../../../src/cli/unfinished-calls.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
 import type { ShoalNode } from '../../../src/index.js'
 import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.js'
@@ -62,7 +62,7 @@ export async function watchMap(net: TestNetwork, observer: ShoalNode, forMs = 3_
   }
 }
 
-/** Reads the first of `names` in the first failure, or else in the first note on groups or latency. UDP is not probed. */
+/** Reads the first of `names` in the first failure, or else in the first note on groups or causes. UDP is not probed. */
 export async function askDoctor(
   net: TestNetwork,
   observer: ShoalNode,
@@ -72,33 +72,38 @@ export async function askDoctor(
   const check = async (): Promise<Finding[]> => {
     const instances = instancesOf(observer)
     const probes = await net.run(Promise.all(nodes().map((node) => probe(net, observer, node).catch(() => []))))
-    return diagnose(probes.flat(), 'test', instances).filter(({ check }) => !UNSIMULATED.includes(check))
+    const all = probes.flat()
+    const measured = all.some(isServing) ? all : all.map((each) => ({ ...each, traffic: undefined }))
+    return diagnose(measured, 'test', instances).filter(({ check }) => !UNSIMULATED.includes(check))
   }
   let findings = await check()
   if (findings.some(({ ok, recheckKey }) => !ok && recheckKey !== undefined))
     findings = confirmFindings(findings, await net.advance(1_000).then(check))
   const first =
     limitFindings(findings).find(({ ok }) => !ok) ??
-    findings.find(({ check, remark }) => remark && (check === 'latency' || check === 'groups'))
+    findings.find(({ check, remark }) => remark && (check === 'causes' || check === 'groups'))
   if (first === undefined) return undefined
   const name = new RegExp(`'(${names.join('|')})\\b`).exec(first.text.replace(/^.* cannot reach /, ''))?.[1]
   return { name, isFailing: !first.ok, text: `${first.check}: ${first.text}` }
 }
 
 export async function probe(net: TestNetwork, observer: ShoalNode, node: ShoalNode): Promise<Probe> {
-  const options = { nodes: [node.name], timeout: 4_000 }
-  const read = async (...args: unknown[]): Promise<unknown> => {
-    for await (const item of observer.streamCb(NODE_MODULE, 'figures', args, options)) return item
-    return undefined
+  const options = { nodes: [node.name], timeout: 5_000 }
+  const read = async (count: number, ...args: unknown[]): Promise<unknown[]> => {
+    const items: unknown[] = []
+    for await (const item of observer.streamCb(NODE_MODULE, 'figures', args, options)) if (items.push(item) === count) break
+    return items
   }
   const members = node.members()
   const own = members.find(({ name }) => name === node.name)
   // All simulated nodes share the real event loop, which a simulation keeps busy.
   const report = tryParseReport({ ...Object(await observer.call(NODE_MODULE, 'report', [], options)), loopBusy: 0 })
-  const stats = tryParseStats({ ...Object(await read(500)), loopBusy: 0 })
+  const stats = tryParseStats({ ...Object((await read(1, 500))[0]), loopBusy: 0 })
   const statsAt = net.now()
-  const details = mayBeSlow(stats) ? await read(2_000, { traffic: true }).catch(() => undefined) : undefined
-  const traffic = tryParseTraffic(Object(details).traffic, TRAFFIC_BYTES_MAX)
+  const samples = (await read(TRAFFIC_SAMPLES, 1_000, { traffic: true }).catch(() => []))
+    .map(Object)
+    .flatMap((each) => tryParseTraffic(each.traffic, TRAFFIC_BYTES_MAX, tryParseUnfinished(each.unfinished)) ?? [])
+  const traffic = samples.length === 0 ? undefined : samples
   const reached = { seed: undefined, error: undefined, udp: true, udpSources: undefined, withoutUdp: [] }
   return { ...reached, address: node.address, listed: own, own, members, stats, statsAt, report, traffic }
 }

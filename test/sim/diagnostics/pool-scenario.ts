@@ -34,7 +34,7 @@ const CAUSES: Partial<Record<Workload, readonly [string, RegExp]>> = {
   'hung streams': ['builds', /stuck/],
   'hung group': ['indexer', /stuck/],
   'hung subscriber': ['build.*', /stuck/],
-  'slow uploads': ['builds', /own work takes|not counting its shoal calls/],
+  'slow uploads': ['builds', /own work takes/],
 }
 
 const ignore = (): void => {}

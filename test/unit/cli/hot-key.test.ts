@@ -3,7 +3,7 @@ import { inspect } from 'node:util'
 import { expect, it } from 'vitest'
 import { fnv1a } from '../../../src/base/fnv.js'
 import { diagnose } from '../../../src/cli/doctor/diagnosis.js'
-import { findHotKey } from '../../../src/cli/hot-key.js'
+import { findHotKey } from '../../../src/cli/service-map/hot-key.js'
 import { renderMapTable } from '../../../src/cli/service-map/service-map-table.js'
 import { tryParseUnfinished, type Unfinished } from '../../../src/cli/unfinished-calls.js'
 import { currentCall, type NodeOptions, type ProvideOptions, type ShoalNode } from '../../../src/index.js'
@@ -44,7 +44,7 @@ async function observe(net: TestNetwork, { instances = 1, nodeOptions, limits, e
   }
   await net.settled()
   for (const node of nodes) node.metrics()
-  for (let call = 0; call < 700; call++) {
+  for (let call = 0; call < 750; call++) {
     const key = call % 5 === 0 ? `room-${call}` : KEY
     net
       .sleep(20 * call)
@@ -53,9 +53,8 @@ async function observe(net: TestNetwork, { instances = 1, nodeOptions, limits, e
   }
   await net.advance(6_000)
   const probes = await net.run(Promise.all(nodes.map((node) => probe(net, web, node))))
-  const doctor = (changes: Partial<NodeReport> = {}): string => {
-    const changed = probes.map((each) => ({ ...each, report: { ...(each.report as NodeReport), ...changes } }))
-    return diagnose(changed, 'test', web.getInstances('rooms'))
+  const doctor = (): string => {
+    return diagnose(probes, 'test', [...web.getInstances('rooms'), ...web.getInstances('store')])
       .flatMap(({ check, ok, text }) => (check === 'calls' && !ok ? text : []))
       .join('\n')
   }
@@ -68,14 +67,14 @@ function reportOf(net: TestNetwork, node: ShoalNode): Promise<NodeReport> {
 }
 
 it.each([
-  ['are shed', {}, 'is overloaded'],
-  ['exceed maxInFlight', { maxInFlight: 12 }, 'is overloaded'],
-  ['time out', { loadShedding: false }, 'calls time out'],
+  ['are shed', {}, 'OVERLOADED'],
+  ['exceed maxInFlight', { maxInFlight: 12 }, 'OVERLOADED'],
+  ['time out', { loadShedding: false }, 'DEADLINE_EXCEEDED'],
 ] as const)('doctor, top and the map name a hot key whose calls %s', async (_, limits, symptom) => {
   await using net = createTestNetwork()
   const { nodes, doctor, map, reason } = await observe(net, { instances: 3, limits })
   const owner = nodes[0]?.getNodes('rooms', { key: KEY })[0]
-  expect(doctor()).toMatch(new RegExp(`${symptom}, probably because ${HOT} of 'rooms.edit' on '${owner}'`))
+  expect(doctor()).toMatch(new RegExp(`cause is 'rooms.edit': ${HOT} on ${owner}.* with ${symptom}`))
   expect(doctor()).not.toMatch(/database|check its handler/)
   expect(reason).toMatch(new RegExp(`^${HOT} on ${owner}; .*\\d+%`))
   expect(renderMapTable(map, 'service', 130, 9)[1]?.text).toMatch(/^rooms .* one key has \d+ of the \d+/)
@@ -87,7 +86,7 @@ it.each<[string, Setup]>([
 ])('the tools name the slow handler and no key if %s', async (_, setup) => {
   await using net = createTestNetwork()
   const { doctor, reason } = await observe(net, setup)
-  expect(doctor()).toContain("probably because 'rooms.edit' takes")
+  expect(doctor()).toMatch(/cause is 'rooms.edit'/)
   expect(`${doctor()} ${reason}`).not.toContain('one key')
 })
 
@@ -101,16 +100,10 @@ it.each([
   expect(doctor()).not.toContain('one key')
 })
 
-it('doctor names a starved event loop before a hot key', async () => {
-  await using net = createTestNetwork()
-  const { doctor } = await observe(net)
-  expect(doctor({ loopBusy: 1 })).toMatch(new RegExp(`because the event loop .* is starved.* In addition, ${HOT}`))
-})
-
 it('a hot key does not hide the slow service for which its calls wait', async () => {
   await using net = createTestNetwork()
   const { doctor, reason } = await observe(net, { edit: (node) => node.callCb('store', 'write', []) })
-  expect(doctor()).toMatch(new RegExp(`because 'store.write' takes .* In addition, ${HOT}`))
+  expect(doctor()).toMatch(/cause is 'store.write'/)
   expect(reason).toBe('waits for store')
 })
 

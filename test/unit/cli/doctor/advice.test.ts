@@ -33,15 +33,12 @@ async function overloadFinding(getMs: number, changes: Partial<NodeReport>): Pro
 
 it('shows the measurements of an overload instead of blaming an old lag, a member or another method', async () => {
   const text = await overloadFinding(100, { loopBusy: 0.12, lags: 1 })
-  expect(text).toMatch(/'users-1' is 12 % busy; 'users.get' takes \d+ ms.*'web' makes 9\d % of the calls; 'cron'/)
-  expect(text).not.toMatch(/because|more instances/)
+  expect(text).toMatch(/Measured: the event loop of 'users-1' is 12 % busy; 'web' makes 9\d % of the calls; 'cron'/)
+  expect(text).not.toMatch(/archive|more instances/)
 })
 
-it.each([
-  ["'users.get' takes", 600, 0.12],
-  ["the event loop of 'users-1' is starved", 100, 0.95],
-])('explains an overload with "%s" if it has measured that', async (cause, getMs, loopBusy) => {
-  expect(await overloadFinding(getMs, { loopBusy })).toContain(`probably because ${cause}`)
+it('explains an overload with the verdict of the service map', async () => {
+  expect(await overloadFinding(600, {})).toMatch(/^the probable cause is 'users.get'/)
 })
 
 it('advises checking the port if calls time out without a connection', async () => {

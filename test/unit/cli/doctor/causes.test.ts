@@ -6,7 +6,7 @@ import { defineService, method, ShoalError, type ShoalNode } from '../../../../s
 import { NODE_MODULE } from '../../../../src/node/diagnostics/stats-service.js'
 import { CallerShares } from '../../../../src/rpc/api/caller-shares.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { probe } from '../../../sim/diagnostics/incident-tools.js'
+import { probe, watchMap } from '../../../sim/diagnostics/incident-tools.js'
 import { lines, runAllChecks } from '../../../support/cli/doctor-simulation.js'
 
 const ignore = (): void => {}
@@ -170,8 +170,8 @@ describe('an overload', () => {
     await net.run(Promise.resolve(two.registration.pause()))
     await net.settled()
     await bursts(net, web, 200)
-    expect((await callLines(net, one.node, two.node, web))[0]).toMatch(
-      /probably because instances are missing: it is paused on 'users-2'/,
+    expect(await runAllChecks(net, one.node, two.node, web)).toEqual(
+      expect.arrayContaining(lines('^FAIL calls: .*OVERLOADED', "^note services: .*it is paused on 'users-2'")),
     )
   })
 
@@ -210,18 +210,25 @@ it('doctor blames the keys and not the firewall for a node that cannot decrypt w
   expect(failures).toEqual(lines('do not know each other: compare the keys'))
 })
 
-it.each([
-  [0.99, /^calls time out, probably because the event loop of 'users' is 99 % busy.*check its handler/],
-  [0.2, /^calls time out, probably because 'users.get' takes.*check its handler/],
-])('names a slow handler first only if its event loop is not saturated (utilization %d)', async (loopBusy, cause) => {
+it('doctor prints the causes of the service map in its order, and explains a timeout by the cause that it waits for', async () => {
   await using net = createTestNetwork()
-  const [users, web] = [await net.node({ name: 'users' }), await net.node({ name: 'web' })]
-  await users.provide('users', { get: () => net.sleep(3_000) }, { loadShedding: false })
+  const [back, web] = [await net.node({ name: 'back' }), await net.node({ name: 'web' })]
+  await back.provide('users', { get: () => net.sleep(700) }, { loadShedding: false })
+  await back.provide('mail', { send: () => Promise.reject(Object.assign(new Error('down'), { code: 'DOWN' })) })
+  await web.provide('cart', { get: () => web.callCb('users', 'get', []) })
   await net.settled()
-  const call = () => web.callCb('users', 'get', [], { timeout: 2_000 }).catch(ignore)
-  for (let index = 0; index < 300; index++) net.sleep(50 * index).then(call, ignore)
-  await net.advance(6_000)
-  const probes = await net.run(Promise.all([users, web].map((node) => probe(net, web, node))))
-  const busy = probes.map((each) => ({ ...each, stats: { ...Object(each.stats), loopBusy } }))
-  expect(diagnose(busy, 'test', web.getInstances('users')).find(({ ok }) => !ok)?.text).toMatch(cause)
+  const call = () =>
+    Promise.allSettled([web.callCb('cart', 'get', [], { timeout: 600 }), web.callCb('mail', 'send', [])])
+  for (let index = 0; index < 60; index++) net.sleep(100 * index).then(call, ignore)
+  await net.advance(2_000)
+  const probing = Promise.all([back, web].map((node) => probe(net, web, node)))
+  const { vertices } = await watchMap(net, web)
+  const instances = ['users', 'mail', 'cart'].flatMap((service) => web.getInstances(service))
+  const findings = diagnose(await net.run(probing), 'test', instances)
+  const causes = vertices.filter(({ verdict }) => verdict === 'cause').sort((a, b) => a.causeRank! - b.causeRank!)
+  expect(causes).toHaveLength(2)
+  expect(findings.filter(({ check }) => check === 'causes')).toMatchObject(
+    causes.map(({ name }) => ({ ok: true, text: expect.stringMatching(`^'${name}\\.`) })),
+  )
+  expect(findings.find(({ text }) => text.includes("calls of 'cart'"))?.text).toMatch(/^the probable cause is 'users.get'/)
 })

@@ -1,7 +1,7 @@
-/** Decides whether one affinity key explains the overload of a service. Both `doctor` and the service map use this rule. */
-import { splitBy } from '../base/group-by.js'
-import { isSignificant, type Measured, summarize } from './service-map/traffic-summary.js'
-import type { Unfinished } from './unfinished-calls.js'
+/** Decides whether one affinity key explains the overload of a service. */
+import { splitBy } from '../../base/group-by.js'
+import { isSignificant, type Measured, summarize } from './traffic-summary.js'
+import type { Unfinished } from '../unfinished-calls.js'
 
 /** Fewer calls may share a key by chance. */
 const HOT_KEY_CALLS_MIN = 8
