@@ -31,7 +31,8 @@ export function serviceOf(id, { services, groups }) {
 
 /** Returns the nodes that recently died with an instance or a member. @param {MapVertex} vertex @param {PageView} view */
 function lostNodes({ id }, view) {
-  return serviceOf(id, view)?.others.flatMap(({ status, node }) => (status === 'lost' ? node : [])) ?? []
+  const others = serviceOf(id, view)?.others ?? []
+  return others.flatMap(({ status, mark, node }) => (status === 'lost' && mark === 'bad' ? node : []))
 }
 
 /**
@@ -140,7 +141,7 @@ export function lastErrorOf(ids, view) {
 }
 
 /**
- * Lists failures, then crashes, and then slowness. Earlier errors follow only if every vertex is healthy.
+ * Lists failures, slowness, lost instances, and then restarts. Earlier errors follow only if every vertex is healthy.
  * @param {PageView} view @returns {Item[]}
  */
 export function findingItems(view) {
@@ -154,11 +155,11 @@ export function findingItems(view) {
     const lost = lostNodes(vertex, view).map(shortName).join(', ')
     const warning = lost === '' ? serviceOf(id, view)?.restarts : `lost its instance on ${lost}`
     if (markOf(vertex) === 'bad') return item(0, 'bad', 'Cause:', reasonOf(vertex))
-    if (warning !== undefined) return item(1, 'odd', 'Warning:', warning)
-    if (vertex.isOnlySlow) return item(2, 'odd', 'Slow:', reasonOf(vertex))
+    if (vertex.isOnlySlow) return item(1, 'odd', 'Slow:', reasonOf(vertex))
+    if (warning !== undefined) return item(lost === '' ? 3 : 2, 'odd', 'Warning:', warning)
     if (hasIncident(view) || serviceOf(id, view)?.lastError === undefined) return []
     const mayBePassedOn = edges.some(({ from, to }) => from === id && serviceOf(to, view)?.lastError !== undefined)
-    return item(mayBePassedOn ? 4 : 3, 'off', 'Earlier:', 'had errors')
+    return item(mayBePassedOn ? 5 : 4, 'off', 'Earlier:', 'had errors')
   })
   return findings.sort((a, b) => a.rank - b.rank || a.causeRank - b.causeRank)
 }
