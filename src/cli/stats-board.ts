@@ -51,6 +51,8 @@ interface StoredSample extends Omit<StatsSample, 'ageMs'> {
 }
 
 interface Subscription {
+  /** The incarnation of the member when the stream was opened. It rises when the node restarts or refutes its death. */
+  readonly incarnation: number | undefined
   stats: NodeStats | undefined
   missing: string | undefined
   /** When the stream last delivered stats, or was opened or closed. */
@@ -104,6 +106,8 @@ export class StatsBoard {
   /** Each open subscription needs a connection. */
   readonly #openMax = connectionBudget()
   #openCount = 0
+  /** The incarnation of each live member that is wanted. */
+  #live: ReadonlyMap<string, number> = new Map()
   /** The start time of each subscription that is still connecting. */
   readonly #starting = new Map<Subscription, number>()
   /** The nodes that wait for their subscription to start. */
@@ -129,11 +133,13 @@ export class StatsBoard {
   rows(): NodeRow[] {
     const now = systemClock.monotonicMs()
     const { isWanted = () => true } = this.#options
-    const live = new Set(this.#client.live.filter(isWanted).map(({ name }) => name))
+    const live = new Map(this.#client.live.filter(isWanted).map(({ name, incarnation }) => [name, incarnation]))
+    this.#live = live
     const broken = [...this.#subscriptions]
-      .filter(([name, { isOpen, updatedAt }]) => live.has(name) && !isOpen && now - updatedAt > RETRY_MS)
+      .filter(([name, { isOpen }]) => live.has(name) && !isOpen)
+      .filter(([name, { incarnation, updatedAt }]) => incarnation !== live.get(name) || now - updatedAt > RETRY_MS)
       .sort(([, a], [, b]) => a.updatedAt - b.updatedAt)
-    this.#queue = [...[...live].filter((name) => !this.#subscriptions.has(name)), ...broken.map(([name]) => name)]
+    this.#queue = [...[...live.keys()].filter((name) => !this.#subscriptions.has(name)), ...broken.map(([name]) => name)]
     this.#startQueued()
     const unsubscribed = {
       stats: undefined,
@@ -179,14 +185,15 @@ export class StatsBoard {
   }
 
   #subscribe(name: string, now: number): void {
-    if (!this.#subscriptions.has(name)) this.lastStartedAt = now
-    const { missing, samples = [] } = this.#subscriptions.get(name) ?? {}
+    const [former, incarnation] = [this.#subscriptions.get(name), this.#live.get(name)]
+    if (former === undefined) this.lastStartedAt = now
     const subscription: Subscription = {
+      incarnation,
       stats: undefined,
-      missing,
+      missing: former?.incarnation === incarnation ? former?.missing : undefined,
       updatedAt: now,
       isOpen: true,
-      samples,
+      samples: former?.samples ?? [],
       traffic: [],
       trials: [],
     }
@@ -197,7 +204,7 @@ export class StatsBoard {
       this.#starting.delete(subscription)
       this.#startQueued()
     }
-    if (missing === undefined) void this.#fetchHistory(name, subscription).then(startNext)
+    if (former === undefined) void this.#fetchHistory(name, subscription).then(startNext)
     void this.#read(name, subscription).finally(() => {
       subscription.isOpen = false
       subscription.stats = undefined

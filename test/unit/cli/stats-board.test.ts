@@ -20,7 +20,7 @@ async function openBoard(callCb: () => Promise<unknown>, next: () => Promise<nev
   } as unknown as ClusterClient
   const board = await StatsBoard.open(client, new AbortController().signal)
   await vi.advanceTimersByTimeAsync(0)
-  return { board, streamCb }
+  return { board, streamCb, members }
 }
 
 it('asks all nodes without delay if they answer', async () => {
@@ -44,4 +44,17 @@ it('marks a node as skipped, not as lost, if the system has no descriptor for it
   const error = new RpcError('UNREACHABLE', 'no connection to web: connect EMFILE 10.0.0.1:1', { executed: 'no' })
   const { board } = await openBoard(never, () => Promise.reject(error))
   expect(new Set(board.rows().map(({ missing }) => missing))).toEqual(new Set(['SKIPPED']))
+})
+
+it('asks a node again at once when it has come back, and no longer marks it as lost', async () => {
+  let next = (): Promise<never> => Promise.reject(new Error('closed'))
+  const { board, streamCb, members } = await openBoard(
+    async () => [],
+    () => next(),
+  )
+  next = never
+  expect(board.rows()[0]?.missing).toBe('UNREACHABLE')
+  members[0] = { ...memberNamed('web-0'), incarnation: 2 }
+  expect(board.rows().map(({ missing }) => missing)).toEqual([undefined, ...Array(249).fill('UNREACHABLE')])
+  expect(streamCb).toHaveBeenCalledTimes(251)
 })
