@@ -1,6 +1,7 @@
 /** The `services` command lists the service instances and consumer groups of the cluster as tables or as JSON. */
 
 import { splitBy } from '../../base/group-by.js'
+import { isBuiltIn } from '../../base/names.js'
 import type { ClusterClient } from '../../client/cluster-client.js'
 import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.js'
 import type { Instance } from '../../registry/index.js'
@@ -18,12 +19,14 @@ export function showServices(
   { json, now, name }: ListingOptions & { readonly name: string | undefined },
 ): void {
   const instances = client.instances().filter(({ service }) => name === undefined || service === name)
+  const listed = instances.filter(({ service, status }) => service === name || !isBuiltIn(service) || status === 'failed')
   if (json) screen.print(jsonLine(instances.map(describeWithGroups)))
-  else if (instances.length > 0) {
-    printInstances(screen, instances, now, name !== undefined && instances.some((each) => describeMeta(each) !== '{}'))
+  else {
+    const showsMeta = name !== undefined && listed.some((each) => describeMeta(each) !== '{}')
+    if (listed.length > 0) printInstances(screen, listed, now, showsMeta)
     if (name === undefined) printGroups(screen, instances)
   }
-  if (instances.some(({ status }) => status === 'running')) return
+  if (listed.some(({ status }) => status === 'running')) return
   if (name === undefined) screen.note('no node provides a service')
   else throw new CliError('failed', `no instance of '${name}' is running${otherServicesHint(name, client)}`)
 }

@@ -35,6 +35,14 @@ describe('shoal services', () => {
     expect(JSON.parse(show(weighted(1, 0), { json: true }).join(''))).toMatchObject([{ weight: 1 }, { weight: 0 }])
   })
 
+  test("leaves shoal's own services out of the table, unless one is named or has failed", () => {
+    const instances = [{}, { service: 'shoal.events' }, { service: 'shoal.once', status: 'failed' }]
+    const names = (name?: string) => show(instances, { name }).map((line) => line.split(' ')[0])
+    expect(names()).toEqual(['SERVICE', 'users', 'shoal.once'])
+    expect(names('shoal.events')).toEqual(['SERVICE', 'shoal.events'])
+    expect(JSON.parse(show(instances, { json: true }).join(''))).toHaveLength(3)
+  })
+
   const metaColumn = (...changes: object[]): string[] => {
     const lines = show(changes, { name: 'users' })
     return lines.slice(1).map((line) => line.slice(lines[0]?.indexOf('META')))
