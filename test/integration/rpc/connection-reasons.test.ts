@@ -1,4 +1,6 @@
 /** The `reason` of a call whose connection could not be opened. `shoal doctor` relies on it instead of on the message. */
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.js'
 import { reasonOfRefusedHello } from '../../../src/rpc/channel/messages.js'
@@ -38,6 +40,15 @@ describe('a failed handshake', () => {
   ])('in which %s has the reason %s, also during the backoff', async (_what, reason, caller, callee) => {
     const failure = { code: 'UNREACHABLE', reason }
     expect(await failedCalls(caller(), callee())).toMatchObject([failure, failure])
+  })
+
+  it('names a shutdown as the first possible cause if the listener closes the connection', async () => {
+    await using server = createServer((socket) => socket.once('data', () => socket.destroy())).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const { candidate } = await testbed.callee()
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
+    const call = testbed.caller().peers.attempt({ ...candidate, address }, request('echo'))
+    await expect(call).rejects.toThrow('closed during the handshake: the peer may be shutting down')
   })
 
   it("reports that the caller's certificate was rejected, with the phrase that a caller with another codec searches for", async () => {
