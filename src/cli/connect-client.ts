@@ -16,7 +16,9 @@ export async function connectClient(settings: Settings): Promise<ClusterClient> 
       return createRpcClient({ ...settings, keys: keys as Settings['keys'] }, { node, bootId }, directory)
     },
     unreachable: (summary, reasons) => {
-      const used = settings.cluster === '' ? 'no --cluster was given' : `--cluster was '${settings.cluster}'`
+      const isLocal = settings.seeds.some((seed) => /^(127\.0\.0\.1|localhost)\b/.test(seed))
+      const none = `no --cluster was given${isLocal ? " (for 'shoal up', pass --cluster dev)" : ''}`
+      const used = settings.cluster === '' ? none : `--cluster was '${settings.cluster}'`
       const hint = reasons.length === 0 ? [] : [`${used}; to find the cause, ${settings.suggest('doctor')}`]
       return new CliError('unreachable', summary, ...reasons.map((reason) => `  ${reason}`), ...hint)
     },

@@ -77,11 +77,13 @@ export function printReport(screen: Screen, { service, method }: LoadOptions, re
   )
   const notable = timeline.filter((each) => each.failed + each.changes.length > 0 || each.maxMs > 2 * (p99Ms ?? 0))
   const shown = timeline.length > FULL_TIMELINE_SECONDS ? notable : timeline
+  const hasChanges = timeline.some(({ changes }) => changes.length > 0)
+  const changesColumn = (cell: string): string[] => (hasChanges ? [cell] : [])
   print(
-    ['SECOND', 'CALLS', 'FAILED', 'MAXms', 'INSTANCES'],
+    ['SECOND', 'CALLS', 'FAILED', 'MAXms', ...changesColumn('CHANGES')],
     shown.map((each) => [
       ...[each.second, each.calls, each.failed, each.maxMs].map(formatNumber),
-      each.changes.join(', '),
+      ...changesColumn(each.changes.join(', ')),
     ]),
   )
   if (shown !== timeline) screen.note('the timeline leaves out the uneventful seconds; --json has every second')

@@ -115,6 +115,18 @@ it.each([
   expect([outcome.code, outcome.err, calls]).toEqual([code, expect.stringContaining(message), []])
 })
 
+it('the timeline has no column for changes if no instance has come or gone', async () => {
+  await provider('api')
+  const { out } = await cluster.shoal('bench users.get "42" --rate 20 --duration 0.2s')
+  expect(out).toMatch(/^SECOND +CALLS +FAILED +MAXms$/m)
+})
+
+it('a command without a cluster name gives the name that shoal up uses', async () => {
+  await provider('api')
+  const { code, err } = await cluster.shoal('members', { SHOAL_CLUSTER: '' })
+  expect([code, err]).toEqual([3, expect.stringContaining("for 'shoal up', pass --cluster dev")])
+})
+
 it('a line that is refused in the middle of a run ends the run with a report', async () => {
   await provider('api')
   const file = fileWith('["a"]\n["b"]\n[7]')
@@ -248,7 +260,7 @@ it('the timeline shows the instances that crash and start, and Ctrl-C reports wh
   expect(code).toBe(0)
   expect(out).toMatch(/\d+ s: \d+ calls, 0 failed, \d+ in flight, p99/)
   expect(out).toMatch(/^api-3 +[1-9]/m)
-  expect(out).toMatch(/^SECOND.*api-2 (dead|down).*api-3 up/ms)
+  expect(out).toMatch(/^SECOND[^\n]* CHANGES$.*api-2 (dead|down).*api-3 up/ms)
 })
 
 it('--join measures convergence beside a node whose variables it sees, and its probes count as no errors', async () => {
