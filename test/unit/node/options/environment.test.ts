@@ -281,7 +281,7 @@ describe('an unknown variable', () => {
     ])
   })
 
-  it.each(['SHOAL_PORT', 'SHOAL_SECRET'])('%s gets a warning without a suggestion, as no name is similar', (name) => {
+  it.each(['SHOAL_PORT', 'SHOAL_SECRET'])('%s gets a warning without a misleading suggestion', (name) => {
     expect(unknownVariables({ [name]: KEY })).toEqual([`the environment variable ${name} is unknown and ignored`])
   })
 
