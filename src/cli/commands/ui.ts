@@ -57,6 +57,7 @@ export async function ui(client: ClusterClient, screen: Screen, cluster: string)
   let events: readonly EventView[] = []
   let hasNotedSkipped = false
   const show = (): void => {
+    poller.problems.handleMembers(client.members, systemClock.monotonicMs())
     const rows = board.rows()
     const notice = hasNotedSkipped ? undefined : skippedNotice(rows)
     if (notice !== undefined) screen.note(notice)
@@ -127,8 +128,8 @@ function groupsOf(
       const others = instances.flatMap(({ node, status }) =>
         status === 'lost' ? { node, status, mark: 'bad' as const } : [],
       )
-      const error = { lastError: problems.lastError(id, now), isErrorOld: problems.isErrorOld(id, now) }
-      return { name, others, ...error, restarts: restarts.join('; ') || undefined }
+      const [lastError, isErrorOld] = [problems.lastError(id, now, vertices), problems.isErrorOld(id, now, vertices)]
+      return { name, others, lastError, isErrorOld, restarts: restarts.join('; ') || undefined }
     })
 }
 
@@ -252,8 +253,8 @@ function servicesOf(state: ClusterState, { vertices }: ServiceMapView): ServiceV
       running: running.sort(byName),
       versions: [...new Set((own.length > 0 ? own : lost).flatMap(({ version }) => version ?? []))],
       mark: isFailing ? 'bad' : isDown || hasProblems || isCause || restarted.length > 0 ? 'odd' : 'good',
-      lastError: problems.lastError(name, now),
-      isErrorOld: problems.isErrorOld(name, now),
+      lastError: problems.lastError(name, now, vertices),
+      isErrorOld: problems.isErrorOld(name, now, vertices),
       restarts: restarted.map(({ node }) => `${node}: ${restarts.get(node)}`).join('; ') || undefined,
     }
   })
