@@ -46,9 +46,7 @@ export class LostInstances {
     for (const name of this.#diedAt.keys()) if (!isDead(name)) this.#diedAt.delete(name)
     for (const { name, state } of this.#members.values())
       if (isDead(name) && (state === 'alive' || state === 'suspect')) this.#diedAt.set(name, now)
-    const providers = new Map<string, Set<string>>()
-    for (const { service, node } of instances)
-      providers.set(service, (providers.get(service) ?? new Set<string>()).add(node))
+    const providers = Map.groupBy(instances, ({ service }) => service)
     const newlyLost = this.#instances
       .filter(({ node, status }) => isDead(node) && EXPECTED_TO_RUN.includes(status))
       .map((instance) => {
@@ -56,7 +54,7 @@ export class LostInstances {
         return { service, node, version, at: now, groups: groupsOf(instance).map(({ group }) => group) }
       })
     this.#lost = [...this.#lost, ...newlyLost].filter(({ service, node, at }) => {
-      if (!states.has(node) || providers.get(service)?.has(node) === true) return false
+      if (!states.has(node) || providers.get(service)?.some((each) => each.node === node)) return false
       return now - at < RECENT_MS || (!providers.has(service) && isDead(node))
     })
     this.#members = states

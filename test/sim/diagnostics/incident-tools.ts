@@ -2,13 +2,13 @@
 import { systemClock } from '../../../src/base/clock.js'
 import { diagnose } from '../../../src/cli/doctor/diagnosis.js'
 import { confirmFindings, type Finding, limitFindings } from '../../../src/cli/doctor/finding.js'
-import { tryParseReport, tryParseStats } from '../../../src/cli/doctor/responses.js'
-import { isServing, type Probe } from '../../../src/cli/doctor/snapshot.js'
+import { tryParseReport } from '../../../src/cli/doctor/responses.js'
+import { type Probe, statsOf } from '../../../src/cli/doctor/snapshot.js'
 import { serviceMapOf } from '../../../src/cli/service-map/service-map.js'
 import { mapJson } from '../../../src/cli/service-map/service-map-table.js'
 import type { MapVertex, ServiceMapView } from '../../../src/cli/service-map/service-map-view.js'
 import { TRAFFIC_BYTES_MAX, TRAFFIC_SAMPLES, tryParseTraffic } from '../../../src/cli/service-map/traffic-samples.js'
-import { StatsBoard } from '../../../src/cli/stats-board.js'
+import { parseStats, StatsBoard } from '../../../src/cli/stats-board.js'
 import { tryParseUnfinished } from '../../../src/cli/unfinished-calls.js'
 import type { ClusterClient } from '../../../src/client/cluster-client.js'
 import type { ShoalNode } from '../../../src/index.js'
@@ -73,7 +73,7 @@ export async function askDoctor(
     const instances = instancesOf(observer)
     const probes = await net.run(Promise.all(nodes().map((node) => probe(net, observer, node).catch(() => []))))
     const all = probes.flat()
-    const measured = all.some(isServing) ? all : all.map((each) => ({ ...each, traffic: undefined }))
+    const measured = all.some((each) => statsOf(each)?.inFlight) ? all : all.map((each) => ({ ...each, traffic: undefined }))
     return diagnose(measured, 'test', instances).filter(({ check }) => !UNSIMULATED.includes(check))
   }
   let findings = await check()
@@ -98,7 +98,7 @@ export async function probe(net: TestNetwork, observer: ShoalNode, node: ShoalNo
   const own = members.find(({ name }) => name === node.name)
   // All simulated nodes share the real event loop, which a simulation keeps busy.
   const report = tryParseReport({ ...Object(await observer.call(NODE_MODULE, 'report', [], options)), loopBusy: 0 })
-  const stats = tryParseStats({ ...Object((await read(1, 500))[0]), loopBusy: 0 })
+  const stats = parseStats({ ...Object((await read(1, 500))[0]), loopBusy: 0 })
   const statsAt = net.now()
   const samples = (await read(TRAFFIC_SAMPLES, 1_000, { traffic: true }).catch(() => []))
     .map(Object)

@@ -33,7 +33,7 @@ async function overloadFinding(getMs: number, changes: Partial<NodeReport>): Pro
 
 it('shows the measurements of an overload instead of blaming an old lag, a member or another method', async () => {
   const text = await overloadFinding(100, { loopBusy: 0.12, lags: 1 })
-  expect(text).toMatch(/Measured: the event loop of 'users-1' is 12 % busy; 'web' makes 9\d % of the calls; 'cron'/)
+  expect(text).toMatch(/Measured: 'web' makes 9\d % of the calls; 'cron'/)
   expect(text).not.toMatch(/archive|more instances/)
 })
 

@@ -1,7 +1,8 @@
 /** Tests the findings of `doctor` with reports from real nodes in virtual time. */
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { tryParseAddresses, tryParseReport, tryParseStats } from '../../../../src/cli/doctor/responses.js'
+import { tryParseAddresses, tryParseReport } from '../../../../src/cli/doctor/responses.js'
+import { parseStats } from '../../../../src/cli/stats-board.js'
 import { defineService, method } from '../../../../src/index.js'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
 import { EMPTY_REPORT, STATS } from '../../../support/cli/cli-fixtures.js'
@@ -272,17 +273,17 @@ describe('the calls check', () => {
 
 it('rejects malformed responses and truncates long strings', () => {
   const [stats, report] = [STATS, EMPTY_REPORT]
-  expect(tryParseStats({ ...stats, code: 'X', p50Ms: 'all' })).toEqual({ ...stats, p50Ms: null })
+  expect(parseStats({ ...stats, code: 'X', p50Ms: 'all' })).toEqual({ ...stats, p50Ms: null })
   expect(tryParseReport(report)).toEqual(report)
   expect(tryParseReport({ ...report, stalls: ['x'.repeat(10_000)] })?.stalls[0]).toHaveLength(401)
   for (const junk of [null, undefined, true, Number.NaN, -1, [null], [[]], {}, new Map(), 1n]) {
-    expect([tryParseStats(junk), tryParseReport(junk), tryParseAddresses(junk)]).toEqual([
+    expect([parseStats(junk), tryParseReport(junk), tryParseAddresses(junk)]).toEqual([
       undefined,
       undefined,
       undefined,
     ])
     for (const name of Object.keys(stats).filter((each) => !/P\d\dMs$/i.test(each)))
-      expect(tryParseStats({ ...stats, [name]: junk })).toBeUndefined()
+      expect(parseStats({ ...stats, [name]: junk })).toBeUndefined()
     // The invalid rows of `unfinished` are dropped one by one.
     for (const name of Object.keys(report).filter((each) => each !== 'unfinished' || !Array.isArray(junk)))
       expect(tryParseReport({ ...report, [name]: junk })).toBeUndefined()
