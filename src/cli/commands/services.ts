@@ -24,7 +24,7 @@ export function showServices(
   else {
     const showsMeta = name !== undefined && listed.some((each) => describeMeta(each) !== '{}')
     if (listed.length > 0) printInstances(screen, listed, now, showsMeta)
-    if (name === undefined) printGroups(screen, instances)
+    if (name === undefined) printGroups(screen, instances, listed.length > 0)
   }
   if (listed.some(({ status }) => status === 'running')) return
   if (name === undefined) screen.note('no node provides a service')
@@ -48,7 +48,7 @@ function printInstances(screen: Screen, instances: readonly Instance[], now: num
   else printTable(screen, [header, ...rows], screen.columns())
 }
 
-function printGroups(screen: Screen, instances: readonly Instance[]): void {
+function printGroups(screen: Screen, instances: readonly Instance[], followsTable: boolean): void {
   const members = instances.flatMap((instance) => groupsOf(instance).map((each) => ({ ...each, node: instance.node })))
   const rows = splitBy(members, ({ group }) => group)
     .sort(([a], [b]) => (a.group < b.group ? -1 : 1))
@@ -59,7 +59,7 @@ function printGroups(screen: Screen, instances: readonly Instance[]): void {
       [...new Set(own.flatMap(({ events }) => events))].sort().join(' '),
     ])
   if (rows.length > 0) {
-    screen.print('')
+    if (followsTable) screen.print('')
     printTable(screen, [['GROUP', 'MEMBERS', 'NODES', 'EVENTS'], ...rows], screen.columns())
   }
   const unknown = instances.filter(({ service, metaPending }) => service === EVENTS_SERVICE && metaPending)

@@ -56,7 +56,7 @@ it('services lists a consumer group, and doctor names it once its events have no
   await until('the publisher knows the group', () => shop.getNodes('shoal.events').includes('worker-1'))
   await eventually(async () => {
     expect((await cluster.shoal('services')).out).toMatch(
-      /\n\nGROUP +MEMBERS +NODES +EVENTS\nmailer +1 +worker-1 +orders\.\*$/,
+      /^GROUP +MEMBERS +NODES +EVENTS\nmailer +1 +worker-1 +orders\.\*$/,
     )
     expect(JSON.parse((await cluster.shoal('services --json')).out)).toMatchObject([
       { service: 'shoal.events', node: 'worker-1', groups: [{ group: 'mailer', events: ['orders.*'] }] },
