@@ -6,20 +6,28 @@
 import type { Screen } from './screen.js'
 
 const NAMES_SHOWN = 10
-const CONTROL_CHARACTERS = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu
+/**
+ * The first group matches the formatting characters of ordinary text, which are kept: those in the flag of a region, and
+ * the joiners that many scripts and emoji need. Between ASCII characters, a joiner could only disguise a name.
+ */
+const CONTROL_CHARACTERS =
+  /(\p{RGI_Emoji_Tag_Sequence}|(?<=[^\p{ASCII}\p{C}])[\u180e\u200b-\u200d]|[\u200b-\u200d](?=[^\p{ASCII}\p{C}]))|[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gv
 const WIDE =
   /^[\p{Script=Han}\p{Script=Hangul}\p{Script=Hiragana}\p{Script=Katakana}\p{Emoji_Presentation}\uff01-\uff60]$/u
 const GAP = '  '
 
 export function sanitize(text: string): string {
-  return text.replace(CONTROL_CHARACTERS, (match) => `\\u{${match.codePointAt(0)?.toString(16)}}`)
+  return text.replace(CONTROL_CHARACTERS, (match, kept) => kept ?? `\\u{${match.codePointAt(0)?.toString(16)}}`)
 }
 
-/** Returns single-line JSON in which all control and formatting characters are escaped. */
+/** Returns single-line JSON which escapes the same characters as `sanitize`. */
 export function jsonLine(value: unknown): string {
   const escaped = (match: string): string =>
     Array.from({ length: match.length }, (_, at) => `\\u${match.charCodeAt(at).toString(16).padStart(4, '0')}`).join('')
-  return (JSON.stringify(value, jsonReplacer) ?? 'null').replace(CONTROL_CHARACTERS, escaped)
+  return (JSON.stringify(value, jsonReplacer) ?? 'null').replace(
+    CONTROL_CHARACTERS,
+    (match, kept) => kept ?? escaped(match),
+  )
 }
 
 /**
@@ -91,10 +99,10 @@ export function formatNumber(value: number): string {
   return value.toFixed(value >= 10 ? 1 : 2)
 }
 
-/** Returns the width in terminal cells. Combining marks take none, and East Asian characters and emoji take two. */
+/** Returns the width in terminal cells. Marks and joiners take none, and East Asian characters and emoji take two. */
 export function widthOf(text: string): number {
   let width = 0
-  for (const character of text) width += /^\p{M}$/u.test(character) ? 0 : WIDE.test(character) ? 2 : 1
+  for (const character of text) width += /^[\p{M}\p{Cf}]$/u.test(character) ? 0 : WIDE.test(character) ? 2 : 1
   return width
 }
 

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { parseCommandLine, textOption } from '../../../src/cli/arguments.js'
 import { ALL_OPTIONS } from '../../../src/cli/command-table.js'
 import { resolveSettings } from '../../../src/cli/settings.js'
-import { formatDuration, formatTable, jsonLine, sanitize, truncate } from '../../../src/cli/text.js'
+import { formatDuration, formatTable, jsonLine, sanitize, truncate, widthOf } from '../../../src/cli/text.js'
 import { resolveOptions } from '../../../src/node/options/resolve-options.js'
 import { VERSION } from '../../../src/node/version.js'
 
@@ -16,6 +16,14 @@ describe('terminal formatting', () => {
     expect(jsonLine(value)).toBe('{"name":"\\u001b\\u009b\\u202e","size":"5","ids":[1]}')
     expect(JSON.parse(jsonLine({ name: value.name }))).toEqual({ name: value.name })
     expect(jsonLine(undefined)).toBe('null')
+  })
+
+  it('keeps the joiners of ordinary text and emoji, and escapes those that could disguise a name', () => {
+    const scotland = '🏴\u{e0067}\u{e0062}\u{e0073}\u{e0063}\u{e0074}\u{e007f}'
+    for (const text of ['سفارش\u200cها', 'API\u200cها', 'क्\u200dष', '👩🏽\u200d💻', scotland])
+      expect([sanitize(text), jsonLine(text)]).toEqual([text, `"${text}"`])
+    expect(sanitize('a\u200db س\u202eس\u2067 a\u{e0067}')).toBe('a\\u{200d}b س\\u{202e}س\\u{2067} a\\u{e0067}')
+    expect(widthOf('سفارش\u200cها')).toBe(7)
   })
 
   it('writes a Temporal value as its text in JSON, even as the key of a Map', () => {
