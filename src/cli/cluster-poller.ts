@@ -6,7 +6,9 @@ import { once } from 'node:events'
 import { systemClock } from '../base/clock.js'
 import type { ClusterClient } from '../client/cluster-client.js'
 import type { Member } from '../membership/index.js'
+import { RECENT_MS } from '../node/diagnostics/retention.js'
 import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
+import type { Instance } from '../registry/index.js'
 import { startedAt } from './commands/members.js'
 import { type Change, pollChanges } from './commands/watch.js'
 import { tryParseReport } from './doctor/responses.js'
@@ -19,6 +21,7 @@ import { RecentProblems } from './ui/recent-problems.js'
 const LATE_MS = 2_500
 /** The number of nodes that are asked about earlier deaths. */
 const REPORTERS = 3
+const STOPPED_MAX = 500
 
 type History = RecentProblems | LostInstances
 
@@ -29,6 +32,8 @@ export class ClusterPoller {
   readonly #intervalMs: number
   #polledAt = 0
   #failure: string | undefined
+  #instances: readonly Instance[] = []
+  #stopped: readonly (Instance & { readonly at: number })[] = []
 
   constructor(client: ClusterClient, intervalMs: number) {
     this.#client = client
@@ -36,9 +41,19 @@ export class ClusterPoller {
     this.#handleSnapshot()
   }
 
+  /** The last instances of the services that have disappeared from the cluster in the last 15 minutes. */
+  get stopped(): readonly Instance[] {
+    return this.#stopped
+  }
+
+  /** Returns the time since the last successful poll. */
+  ageMs(): number {
+    return systemClock.monotonicMs() - this.#polledAt
+  }
+
   /** Returns why the view of the cluster is out of date, or undefined if it is current. */
   staleness(): string | undefined {
-    const isLate = systemClock.monotonicMs() - this.#polledAt > this.#intervalMs + LATE_MS
+    const isLate = this.ageMs() > this.#intervalMs + LATE_MS
     return this.#failure ?? (isLate ? `${this.#client.source.name} does not answer` : undefined)
   }
 
@@ -77,7 +92,14 @@ export class ClusterPoller {
   }
 
   #handleSnapshot(): void {
-    this.#polledAt = systemClock.monotonicMs()
-    this.losses.handleSnapshot(this.#client.members, this.#client.instances(), this.#polledAt)
+    const [instances, now] = [this.#client.instances(), systemClock.monotonicMs()]
+    const provided = new Set(instances.map(({ service }) => service))
+    const isGone = ({ service }: Instance): boolean => !provided.has(service)
+    const added = this.#instances.filter(isGone).map((each) => ({ ...each, status: 'stopped' as const, at: now }))
+    const earlier = this.#stopped.filter((each) => isGone(each) && now - each.at < RECENT_MS)
+    this.#stopped = [...added, ...earlier].slice(0, STOPPED_MAX)
+    this.#instances = instances
+    this.#polledAt = now
+    this.losses.handleSnapshot(this.#client.members, instances, now)
   }
 }

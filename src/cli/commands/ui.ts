@@ -31,6 +31,8 @@ const POLL_MS_PER_MEMBER = 1
 /** The interval at which the page is updated when no member or service changes. */
 const REFRESH_MS = 1_000
 const TREND_SECONDS = 60
+/** The fields of the view that can hold the message of an error, which keeps its line breaks and tabs. */
+const ERROR_FIELDS = ['lastError', 'status', 'detail']
 
 const MARKS: Readonly<Record<string, Mark>> = {
   alive: 'good',
@@ -62,14 +64,18 @@ export async function ui(client: ClusterClient, screen: Screen, cluster: string)
     const notice = hasNotedSkipped ? undefined : skippedNotice(rows)
     if (notice !== undefined) screen.note(notice)
     hasNotedSkipped ||= notice !== undefined
+    const lost = poller.staleness() ?? null
     const view: PageView = {
       cluster,
       events,
-      lost: poller.staleness() ?? null,
+      lost,
+      ageMs: poller.ageMs(),
       seenBy: client.source.name,
       ...viewOf({
         members: client.members,
         instances: client.instances(),
+        stopped: poller.stopped,
+        isStale: lost !== null,
         rows,
         losses: poller.losses,
         now: systemClock.monotonicMs(),
@@ -77,7 +83,7 @@ export async function ui(client: ClusterClient, screen: Screen, cluster: string)
         problems: poller.problems,
       }),
     }
-    server.show(JSON.stringify(view, (_key, value) => (typeof value === 'string' ? sanitize(value) : value)))
+    server.show(JSON.stringify(view, escapeText))
   }
   const timer = systemClock.setInterval(show, REFRESH_MS)
   try {
@@ -94,10 +100,19 @@ export async function ui(client: ClusterClient, screen: Screen, cluster: string)
   }
 }
 
+function escapeText(key: string, value: unknown): unknown {
+  if (typeof value !== 'string') return value
+  return ERROR_FIELDS.includes(key) ? value.replace(/\r\n/g, '\n').replace(/[^\n\t]+/g, sanitize) : sanitize(value)
+}
+
 /** Everything that is known about the cluster at one moment. */
 export interface ClusterState {
   readonly members: readonly Member[]
   readonly instances: readonly Instance[]
+  /** The last instances of the services that have recently disappeared. */
+  readonly stopped?: readonly Instance[]
+  /** Whether the members and instances are out of date. A node then counts as alive only while its stats arrive. */
+  readonly isStale?: boolean
   readonly rows: readonly NodeRow[]
   readonly losses: LostInstances
   readonly problems: RecentProblems
@@ -106,7 +121,10 @@ export interface ClusterState {
   readonly wallMs: number
 }
 
-export function viewOf(input: ClusterState): Pick<PageView, 'map' | 'nodes' | 'services' | 'groups' | 'trend'> {
+export function viewOf(state: ClusterState): Pick<PageView, 'map' | 'nodes' | 'services' | 'groups' | 'trend'> {
+  const crashed = new Set(state.losses.instances.map(({ service }) => service))
+  const stopped = state.stopped?.filter(({ service }) => !crashed.has(service) && !isBuiltIn(service)) ?? []
+  const input = { ...state, instances: [...state.instances, ...stopped] }
   const histories = input.rows.map(({ samples = [] }) => samples)
   const trend = trendOf(histories, ({ callsPerSecond, failedPerSecond }) => [callsPerSecond, failedPerSecond])
   const map = serviceMapOf(input)
@@ -133,7 +151,8 @@ function groupsOf(
     })
 }
 
-function nodesOf({ members, instances, rows, losses, problems: recent, now, wallMs }: ClusterState): NodeView[] {
+function nodesOf(state: ClusterState): NodeView[] {
+  const { members, instances, rows, losses, problems: recent, now, wallMs, isStale } = state
   const rowsByName = new Map(rows.map((row) => [row.name, row]))
   const failed = instances.filter(({ status }) => status === 'failed')
   const living = members
@@ -146,6 +165,7 @@ function nodesOf({ members, instances, rows, losses, problems: recent, now, wall
     .sort((a, b) => a.rank - b.rank || byName(a.member.name, b.member.name))
     .map(({ member, row, mark, problems }): NodeView => {
       const stats = row.stats === undefined ? null : recentGauges(row)
+      if (isStale && stats === null) return { ...baseViewOf(member, row), life: 'lives', state: 'unknown' }
       const upMs = wallMs - (startedAt(member) ?? Number.NaN)
       return {
         ...baseViewOf(member, row),
@@ -220,39 +240,41 @@ function trendOf(
 }
 
 function servicesOf(state: ClusterState, { vertices }: ServiceMapView): ServiceView[] {
-  const { members, instances, rows, losses, problems, now } = state
+  const { members, instances, rows, losses, problems, now, isStale } = state
   const restarts = new Map(members.map((member) => [member.name, problems.restarts(member, now)]))
   const rowsByName = new Map(rows.map((row) => [row.name, row]))
+  const isUnknown = (node: string): boolean => isStale === true && rowsByName.get(node)?.stats === undefined
+  // The gauges of a node mix all its services, so an instance shares only the node's failure to respond.
   const problemOf = ({ node, status, reason }: Instance): ServiceView['others'] => {
     if (status !== 'running')
       return [{ node, mark: markOf(status), status: reason === undefined ? status : `${status} (${reason})` }]
+    if (isUnknown(node)) return [{ node, mark: 'off', status: 'unknown' }]
     const row = rowsByName.get(node)
-    const assessment = row === undefined ? undefined : assessNode(row)
-    if (row === undefined || assessment?.mark !== 'bad') return []
-    return [{ node, mark: 'odd', status: assessment.problems[0]?.text ?? statusLabel(row) }]
+    if (row === undefined || !['suspect', 'silent', 'lost'].includes(statusLabel(row))) return []
+    return [{ node, mark: 'odd', status: row.state === 'suspect' ? 'suspect' : 'no stats' }]
   }
-  const names = new Set([...instances, ...losses.instances].map(({ service }) => service))
+  const onMap = new Map(vertices.filter(({ kind }) => kind === 'service').map((vertex) => [vertex.name, vertex]))
+  const names = new Set([...[...instances, ...losses.instances].map(({ service }) => service), ...onMap.keys()])
   const services = [...names].map((name): ServiceView => {
     const own = instances.filter(({ service }) => service === name)
     const lost = losses.instances.filter(({ service }) => service === name)
-    const running = own.filter(({ status }) => status === 'running').map(({ node }) => node)
+    const running = own.filter(({ node, status }) => status === 'running' && !isUnknown(node)).map(({ node }) => node)
     const others = [
       ...lost.map(({ node }) => ({ node, status: 'lost', mark: 'bad' as const })).reverse(),
       ...own.flatMap(problemOf),
     ].sort(byMark)
     const restarted = own.filter(({ node }) => restarts.get(node) !== undefined)
-    const vertex = vertices.find(({ id }) => id === `service:${name}`)
+    const { verdict = 'healthy', isOnlySlow } = onMap.get(name) ?? {}
     const isDown = running.length === 0
     const hasProblems = others.some(({ mark }) => mark !== 'off')
-    const isCause = vertex?.verdict === 'cause'
-    const isFailing = isDown ? hasProblems : isCause && !vertex.isOnlySlow
+    const isFailing = verdict === 'absent' || (isDown ? hasProblems : verdict === 'cause' && !isOnlySlow)
     return {
       name,
       isBuiltIn: isBuiltIn(name),
       others,
       running: running.sort(byName),
       versions: [...new Set((own.length > 0 ? own : lost).flatMap(({ version }) => version ?? []))],
-      mark: isFailing ? 'bad' : isDown || hasProblems || isCause || restarted.length > 0 ? 'odd' : 'good',
+      mark: isFailing ? 'bad' : isDown || hasProblems || verdict !== 'healthy' || restarted.length > 0 ? 'odd' : 'good',
       lastError: problems.lastError(name, now, vertices),
       isErrorOld: problems.isErrorOld(name, now, vertices),
       restarts: restarted.map(({ node }) => `${node}: ${restarts.get(node)}`).join('; ') || undefined,
@@ -263,9 +285,16 @@ function servicesOf(state: ClusterState, { vertices }: ServiceMapView): ServiceV
     const count = (sought: Mark): number => others.filter(({ mark }) => mark === sought).length
     return (count('bad') + (count('odd') + (restarts ? 1 : 0)) / 2) / Math.max(1, count('bad') + running.length)
   }
+  /** The causes come in the order of their verdicts, and then the services that wait for them. */
+  const rankOf = ({ name }: ServiceView): number =>
+    onMap.get(name)?.causeRank ?? vertices.length + Number(onMap.get(name)?.verdict !== 'waiting')
   return services.sort(
     (a, b) =>
-      Number(a.isBuiltIn) - Number(b.isBuiltIn) || byMark(a, b) || missing(b) - missing(a) || byName(a.name, b.name),
+      Number(a.isBuiltIn) - Number(b.isBuiltIn) ||
+      byMark(a, b) ||
+      rankOf(a) - rankOf(b) ||
+      missing(b) - missing(a) ||
+      byName(a.name, b.name),
   )
 }
 

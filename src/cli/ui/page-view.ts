@@ -10,6 +10,8 @@ export interface PageView {
   readonly seenBy: string
   /** Why the view is out of date, or `null` if it is current. */
   readonly lost: string | null
+  /** The time since the member list was fetched. */
+  readonly ageMs: number
   readonly map: ServiceMapView
   /** Live nodes come first, sorted by severity. Former members follow, with the most recent first. */
   readonly nodes: readonly NodeView[]
@@ -24,7 +26,7 @@ export interface PageView {
 
 export interface NodeView {
   readonly name: string
-  /** The member state, or the reason why a live node reports no stats, as in `top`. */
+  /** The member state, or the reason why a live node reports no stats, as in `top`. `unknown` if neither is current. */
   readonly state: string
   readonly mark: Mark
   /** `died` means a recent death. `gone` means that the member has left, or died long ago or at an unknown time. */

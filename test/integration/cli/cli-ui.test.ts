@@ -115,10 +115,11 @@ it('the view lists nodes, services and changes, and Ctrl-C stops the server whil
     },
   ])
   await second.leave()
-  const { events } = await until('the leave is listed', async () => {
+  const { events, services } = await until('the leave is listed', async () => {
     const now = await fetchView()
     return now.events.some(({ what }) => what === 'left') && now
   })
+  expect(services).toMatchObject([{ name: 'users', running: [], others: [{ node: 'api-2', status: 'stopped' }] }])
   expect(events).toContainEqual(expect.objectContaining({ what: 'left', name: 'api-2', mark: 'off' }))
   expect(events).toContainEqual(expect.objectContaining({ what: 'down', name: 'users', node: 'api-2' }))
   const open = await fetch(new URL('events', url))
@@ -142,7 +143,10 @@ it('the view shows a death from before the command started, the lost service, an
     const failing = now.nodes.filter(({ marks }) => marks.failed === 'bad' || marks.madeFailed === 'bad')
     return now.services.length === 2 && failing.length === 2 && now
   })
-  expect(view.services[0]).toMatchObject({ name: 'mail', mark: 'bad', others: [{ node: 'mail-1', status: 'lost' }] })
+  expect(view.services.find(({ name }) => name === 'mail')).toMatchObject({
+    mark: 'bad',
+    others: [{ node: 'mail-1', status: 'lost' }],
+  })
   expect(view.nodes.at(-1)).toMatchObject({ name: 'mail-1', life: 'died' })
   const { figures } = view.nodes.find(({ name }) => name === 'web-1') ?? {}
   expect(figures?.made).toBeGreaterThan(0)
@@ -161,16 +165,22 @@ it('the view shows the last error from before and after the command started, unl
   const { url } = await openPage(api.address)
   const shows = async (text: string) => JSON.stringify(await viewAt(url)).includes(text)
   await until('the earlier error is shown', () => shows('no database'))
-  await fail('users', 'disk full')
+  await fail('users', 'disk full\r\n\tDETAIL: \u001b')
   await until('the new error is shown', () => shows('disk full'))
+  expect((await viewAt(url)).services.find(({ name }) => name === 'users')?.lastError).toContain(
+    'disk full\n\tDETAIL: \\u{1b}',
+  )
   expect(await shows('secret')).toBe(false)
 })
 
-it('the view is marked as out of date when no node answers', async () => {
+it('the view is marked as out of date when no node answers, with its age and without a live node', async () => {
   const only = await cluster.start('api-1')
   const { url } = await openPage(only.address)
   await only.close()
-  expect(await until('the view is out of date', async () => (await viewAt(url)).lost ?? false)).toMatch(
-    /does not answer|lost contact with all nodes/,
-  )
+  const view = await until('the node is unknown', async () => {
+    const now = await viewAt(url)
+    return now.nodes[0]?.state === 'unknown' && now
+  })
+  expect(view.lost).toMatch(/does not answer|lost contact with all nodes/)
+  expect(view.ageMs).toBeGreaterThan(0)
 })

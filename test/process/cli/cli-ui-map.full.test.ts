@@ -1,11 +1,12 @@
 /** Tests the service map of `shoal ui` in a real browser, with maps of fictitious clusters. */
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import type { ServiceMapView } from '../../../src/cli/service-map/service-map-view.js'
 import { PageServer } from '../../../src/cli/ui/page-server.js'
 import type { PageView } from '../../../src/cli/ui/page-view.js'
 import { Browser } from '../../support/cli/browser.js'
-import { pageOf, rowNamed, STATS } from '../../support/cli/cli-fixtures.js'
+import { instanceAt, pageOf, rowNamed, STATS } from '../../support/cli/cli-fixtures.js'
 import { edgeOf, fiftyServices, mapOf, trafficOf, vertexOf } from '../../support/cli/map-fixtures.js'
+import { showView } from '../../support/cli/show-view.js'
 import { until } from '../../support/until.js'
 
 const [WEB, CART, STOCK, MAIL] = ['process:web', 'service:cart', 'service:stock', 'group:mail']
@@ -40,6 +41,14 @@ function overlapping(boxes: readonly Box[]): Box[] {
   )
 }
 
+/** A function for the page. It returns whether text of an element is cut off, or extends beyond the window. */
+const IS_CUT_OFF = `(each) => each.checkVisibility() && each.clientWidth > 0 && each.innerText?.trim() &&
+  (each.scrollWidth > each.clientWidth + 1 || (!each.closest('#viewport') && each.getBoundingClientRect().right > innerWidth))`
+/** An expression for the text of the focused element, if nothing hides that element. */
+const VISIBLE_FOCUS = `((each) => ((box) => each !== document.body &&
+  each.contains(document.elementFromPoint(box.left + 2, box.top + box.height / 2)) && each.textContent
+)(each.getBoundingClientRect()))(document.activeElement)`
+
 function withError(name: string): PageView['services'][number] {
   return { name, mark: 'good', isBuiltIn: false, versions: [], running: [], others: [], lastError: ERROR }
 }
@@ -52,28 +61,26 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     page.read(`[...document.querySelectorAll('${selector}')].map((each) => ${expression})`) as Promise<T[]>
   const texts = (selector: string) => all<string>(selector, String.raw`each.innerText.replace(/\s+/g, ' ').trim()`)
   const boxes = (selector = '.vertex') => all<Box>(selector, 'each.getBoundingClientRect().toJSON()')
+  const enter = () => page.send('Input.dispatchKeyEvent', { type: 'keyDown', key: 'Enter', text: '\r' })
+  const resize = (width: number) =>
+    page.send('Emulation.setDeviceMetricsOverride', { width, height: 768, deviceScaleFactor: 1, mobile: false })
   const card = (id: string): string => `#vertices [data-key="${id}"] button`
 
   async function show(map: ServiceMapView, services: PageView['services'] = [], rest = pageOf({})): Promise<void> {
     const cluster = `view-${++views}`
-    server.show(JSON.stringify({ ...rest, cluster, map, services }))
+    showView(server, { ...rest, cluster, map, services })
     await until('the page has drawn it', async () => (await texts('#cluster'))?.[0] === cluster, { within: 60_000 })
   }
 
   beforeAll(async () => {
     server = await PageServer.open()
     page = await Browser.open('about:blank')
-    await page.send('Emulation.setDeviceMetricsOverride', {
-      width: 1_366,
-      height: 768,
-      deviceScaleFactor: 1,
-      mobile: false,
-    })
   })
 
   // The page remembers idle vertices, so each test loads it again.
   beforeEach(async () => {
     server.show(JSON.stringify(pageOf({})))
+    await resize(1_366)
     await page.send('Page.navigate', { url: server.url })
   })
 
@@ -137,14 +144,14 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     await show(HEALTHY, [withError('cart'), withError('stock')])
     expect(await texts('#findings button')).toEqual(['Earlier: stock had errors', 'Earlier: cart had errors'])
     await all(card(CART), 'each.click()')
-    expect(await texts('#last-error')).toEqual([`cart: ${ERROR}`])
+    expect(await texts('#details-error')).toEqual([`cart: ${ERROR}`])
   })
 
   it('does not explain a current problem by an old error', async () => {
     const old = ['cart', 'stock', 'search'].map((name) => ({ ...withError(name), isErrorOld: true }))
     await show(mapOf([...TROUBLED.vertices, vertexOf('service:search')], TROUBLED.edges), old)
     expect(await texts('#findings button, #last-error')).toEqual(['Cause: stock get(): own work takes 700 ms', ''])
-    expect(await texts('#services .cause')).toEqual(['', 'get(): own work takes 700 ms', ''])
+    expect(await texts('#services .cause')).toEqual(['waits for stock', 'get(): own work takes 700 ms', ''])
     expect(await texts('#services .history')).toEqual([ERROR, '', ERROR])
     await show(HEALTHY, old)
     expect(await texts('#last-error')).toEqual([`stock: ${ERROR}`])
@@ -237,7 +244,6 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
   })
 
   it('opens the instances of a service and the backlog of a group by keyboard', async () => {
-    const enter = () => page.send('Input.dispatchKeyEvent', { type: 'keyDown', key: 'Enter', text: '\r' })
     await show(TROUBLED)
     expect(await all('.vertex[tabindex="0"]', 'each.focus() ?? each.parentElement.dataset.key')).toEqual([WEB])
     const [mail, stock] = await all<number>(`${card(MAIL)}, ${card(STOCK)}`, 'each.getBoundingClientRect().top')
@@ -264,6 +270,156 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     expect(await texts('.vertex .name')).toEqual(names)
     expect(await all('#edges path', 'each.getTotalLength() > 0')).toEqual([true, true])
   })
+
+  it('counts the findings that the headline leaves out, whatever their kind', async () => {
+    const restarted = ['a', 'b', 'c', 'd'].map((name) => ({ ...withError(name), restarts: 'api: 1 restart' }))
+    const vertices = restarted.map(({ name }) => vertexOf(`service:${name}`))
+    await show(mapOf([...vertices, vertexOf(STOCK, { verdict: 'cause', isOnlySlow: true })], []), restarted)
+    expect(await texts('#findings button')).toHaveLength(3)
+    expect(await texts('#map-summary')).toEqual(['2 more findings'])
+  })
+
+  it('names the cause in the tiles and not its callers, even if the cause has no stats', async () => {
+    const callers = [WEB, CART].map((id) => vertexOf(id, { verdict: 'waiting', stats: trafficOf(20, 900, 100) }))
+    const rest = pageOf({ rows: [rowNamed('cart-1', { failedPerSecond: 100, p99Ms: 5_000 })] })
+    const stock = vertexOf(STOCK, { verdict: 'cause', stats: trafficOf(20, 700, 60) })
+    await show({ ...mapOf([...callers, stock], HEALTHY.edges.slice(0, 2)), nodesWithoutTraffic: 1 }, [], rest)
+    expect(await texts('#failed dd, #p99 dd')).toEqual(['60%', 'stock', '1.4 s', 'stock'])
+    const calls = edgeOf(CART, STOCK, { stats: trafficOf(20, 500, 100) })
+    await show(mapOf([...callers, { ...stock, verdict: 'absent', stats: null }], [calls]), [], rest)
+    expect(await texts('#failed dd, #p99 dd')).toEqual(['100%', 'calls to stock', '1 s', 'calls to stock'])
+  })
+
+  it('shows an idle service without a running instance as down', async () => {
+    const rest = pageOf({ instances: [instanceAt('a', 'cart', 'stopped')] })
+    await show(rest.map, rest.services)
+    await all(card(CART), 'each.click()')
+    expect(await texts('.vertex .badge, #details-verdict, #services .state')).toEqual(['DOWN', 'down', 'down'])
+  })
+
+  it('shows no live node and the age of every section while the cluster does not answer', async () => {
+    const rows = ['a', 'b'].map((name) => ({ ...rowNamed(name), stats: undefined, missing: 'CONNECTION_LOST' }))
+    const rest = pageOf({ rows, instances: [instanceAt('a', 'cart')], isStale: true })
+    await show(HEALTHY, rest.services, { ...rest, lost: 'no node answers', ageMs: 35_000 })
+    expect(await texts('#status, #map-summary, #alive dd, #services .state')).toEqual([
+      'out of date for 35 s: no node answers',
+      'The current state of the services is unknown.',
+      '0 of 2',
+      'no answer from 2',
+      'unknown',
+    ])
+    const ages = async () => [
+      ...new Set(await all('main :is(h2, dt):not(#alive *)', 'getComputedStyle(each, "::after").content')),
+    ]
+    expect(await ages()).toEqual(['"as of 35 s ago"'])
+    await show(HEALTHY)
+    expect(await ages()).toEqual(['none'])
+  })
+
+  it('covers the page and never connects again once the command has stopped', async () => {
+    const own = await PageServer.open()
+    onTestFinished(() => own.close())
+    const source =
+      'globalThis.EventSource = class extends EventSource { constructor(url) { globalThis.source = super(url) } }'
+    await page.send('Page.enable', {})
+    const { identifier } = await page.send('Page.addScriptToEvaluateOnNewDocument', { source })
+    onTestFinished(async () => void (await page.send('Page.removeScriptToEvaluateOnNewDocument', { identifier })))
+    own.show(JSON.stringify({ ...pageOf({}), cluster: 'stops' }))
+    await page.send('Page.navigate', { url: own.url })
+    await until('the page has drawn it', async () => (await texts('#cluster'))?.[0] === 'stops', { within: 60_000 })
+    await own.close()
+    await until('the page has noticed', async () =>
+      /has stopped/.test(String(await all('#status', 'each.textContent'))),
+    )
+    // A source that is still connecting would send the token to the next owner of the port.
+    expect(await page.read('source.readyState === EventSource.CLOSED')).toBe(true)
+    await page.press('Escape')
+    expect(await texts(':modal')).toEqual([expect.stringMatching(/for \d+ s .* open its new address/)])
+  })
+
+  it.each([390, 1_280])('shows long errors, names and figures in full at a width of %i pixels', async (width) => {
+    await resize(width)
+    const names = ['customer-notification-email', 'customer-notification-sms']
+    const nodes = ['a', 'b'].map((zone) => `notifications-eu-west-1${zone}-7d9f8c6b5-ur56q`)
+    const stats = trafficOf(20, 700, 100)
+    const methods = [{ name: 'sendOrderConfirmationWithInvoice', stats, unfinished: null, isCause: true }]
+    const instances = nodes.map((node) => ({ ...canary, node, stats }))
+    const lastError = `last error 3s ago, REMOTE: ${'violates_constraint_'.repeat(10)}\nDETAIL: no such customer`
+    const rows = nodes.map((node) => rowNamed(node, { failedPerSecond: 50, p99Ms: 3_000, loopLagMs: 2_000 }))
+    await show(
+      mapOf(
+        names.map((name) =>
+          vertexOf(`service:${name}`, { verdict: 'cause', reason: '100% fail', stats, methods, instances }),
+        ),
+        [],
+      ),
+      names.map((name) => ({ ...withError(name), running: nodes, lastError })),
+      pageOf({ rows }),
+    )
+    await all(card(`service:${names[0]}`), 'each.click()')
+    expect(
+      await page.read(
+        `[...document.querySelectorAll('body *:not(#viewport, #viewport > *, #edges, #vertices, #vertices > *, th, th *)')].filter(${IS_CUT_OFF}).map((each) => each.id || each.className)`,
+      ),
+    ).toEqual([])
+    expect(
+      await all('#last-error, #details-error, .history', 'each.innerText.endsWith("_\\nDETAIL: no such customer")'),
+    ).toEqual([true, true, true, true])
+    const hiddenPixels =
+      'each.focus({ focusVisible: true }) ?? ((error) => error.scrollHeight - error.clientHeight)(each.parentElement.querySelector(".history"))'
+    expect(await all('#services button', hiddenPixels)).toEqual([0, 0])
+    expect(await texts('#lag .note, #services li:first-child .where')).toEqual([nodes[0], nodes.join(', ')])
+    expect(await texts('#nodes tr:first-child .troubles')).toEqual(['50% fail, stalled 2000 ms, p99 3000 ms'])
+    expect(await all('.groups th:not(.wide), #methods .badge', 'each.checkVisibility()')).toEqual([true, true, true])
+    if (width === 390)
+      expect(await all('#methods .failed', 'getComputedStyle(each, "::before").content')).toEqual(['"Failed"'])
+  })
+
+  it.each([3, 20])('covers no long name with a badge or another card, on a map of %i services', async (length) => {
+    const ids = Array.from(
+      { length },
+      (_, index) => `service:${'customer-notification-'.repeat(1 + (index % 3))}${index}`,
+    )
+    await show(
+      mapOf(
+        ids.map((id) => vertexOf(id, { verdict: 'waiting', reason: `waits for ${id}` })),
+        [],
+      ),
+    )
+    expect(await all('.vertex .name', 'each.scrollWidth - each.clientWidth')).toEqual(ids.map(() => 0))
+    expect(overlapping(await boxes('.vertex :is(.name, .badge)'))).toEqual([])
+    expect(overlapping(await boxes())).toEqual([])
+  })
+
+  it('finds a service by the text of its error', async () => {
+    await show(HEALTHY, [withError('cart'), { ...withError('stock'), lastError: 'سفارش\u200cها not found' }])
+    await page.press('/')
+    await page.send('Input.insertText', { text: 'سفارش\u200cها' })
+    expect(await texts('#services .name')).toEqual(['stock'])
+  })
+
+  it.each([390, 1_280])(
+    'keeps the focus in view when Esc clears the filter, at a width of %i pixels',
+    async (width) => {
+      await resize(width)
+      const rows = Array.from({ length: 30 }, (_, index) => rowNamed(`node-${index}`))
+      const rest = pageOf({ rows, instances: rows.map(({ name }, index) => instanceAt(name, `service-${index}`)) })
+      await show(HEALTHY, rest.services, rest)
+      for (const [name, afterEscape] of [
+        ['service-29', 'service-29'],
+        ['node-29', 'Name'],
+      ]) {
+        await all(`[data-key=${name}] button`, 'each.focus()')
+        await enter()
+        expect(await page.read(VISIBLE_FOCUS)).toBe(name)
+        await page.press('Escape')
+        expect(await page.read(VISIBLE_FOCUS)).toBe(afterEscape)
+      }
+      await all('[data-key=service-29] button', 'each.focus()')
+      await show(HEALTHY, rest.services.slice(0, 29), rest)
+      expect(await page.read(VISIBLE_FOCUS)).toBe('service-0')
+    },
+  )
 
   const { vertices, edges } = fiftyServices()
   it.each([

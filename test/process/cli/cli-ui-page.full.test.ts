@@ -4,6 +4,7 @@ import type { NodeRow } from '../../../src/cli/stats-board.js'
 import { PageServer } from '../../../src/cli/ui/page-server.js'
 import { Browser } from '../../support/cli/browser.js'
 import { goneMembers, pageOf, rowNamed } from '../../support/cli/cli-fixtures.js'
+import { showView, stopViews } from '../../support/cli/show-view.js'
 import { until } from '../../support/until.js'
 
 const NAMES = `[...document.querySelectorAll('#nodes .name')].map((name) => name.textContent)`
@@ -27,9 +28,9 @@ describe.skipIf(Browser.isMissing())('the page of shoal ui with fixture data, in
   const resize = (width: number) =>
     page.send('Emulation.setDeviceMetricsOverride', { width, height: 800, deviceScaleFactor: 1, mobile: false })
 
-  async function show(rows: readonly NodeRow[], lost: string | null = null): Promise<void> {
+  async function show(rows: readonly NodeRow[]): Promise<void> {
     const cluster = `view-${++views}`
-    server.show(JSON.stringify({ ...pageOf({ rows, members: goneMembers(300) }), cluster, lost }))
+    showView(server, { ...pageOf({ rows, members: goneMembers(300) }), cluster })
     await until('the page has drawn it', async () => (await of('#cluster', 'textContent')) === cluster)
   }
 
@@ -88,22 +89,17 @@ describe.skipIf(Browser.isMissing())('the page of shoal ui with fixture data, in
     },
   )
 
-  it('shows the status "live" only while current views arrive', async () => {
-    const status = async () => String(await of('#status', 'textContent'))
-    await show(ROWS, 'api-1 does not answer')
-    expect(await status()).not.toMatch(/^live/)
+  it('covers the page while no views arrive, and continues by itself when they return', async () => {
     await show(ROWS)
-    await until(
-      'the page notices the missing updates',
-      async () => /^no updates from shoal ui since/.test(await status()),
-      {
-        every: 200,
-      },
-    )
+    stopViews()
+    await until('the notice covers the page', () => of('#notice', 'matches(":modal")'), { every: 200 })
+    expect(await of('#notice', 'innerText')).toMatch(/^No updates from shoal ui for \d+ s\s+The command or a tunnel/)
     expect(await page.read('document.title')).toMatch(/^no updates/)
     await until('the page is live again', async () => {
       await show(ROWS)
-      return /^live/.test(await status())
+      return page.read(
+        `!document.querySelector('#notice').open && /^live/.test(document.querySelector('#status').textContent)`,
+      )
     })
   })
 })

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { PageServer } from '../../../src/cli/ui/page-server.js'
 import { Browser } from '../../support/cli/browser.js'
 import { instanceAt, pageOf } from '../../support/cli/cli-fixtures.js'
+import { showView } from '../../support/cli/show-view.js'
 import { NodeProcesses } from '../../support/nodes/node-process.js'
 import { BuiltPackage } from '../../support/package/built-package.js'
 import { until } from '../../support/until.js'
@@ -43,7 +44,7 @@ describe.skipIf(Browser.isMissing())('the page of shoal ui, in Chromium', () => 
     ]
     const server = await PageServer.open()
     onTestFinished(() => server.close())
-    server.show(JSON.stringify(pageOf({ instances })))
+    showView(server, pageOf({ instances }))
     const browser = await Browser.open(server.url)
     onTestFinished(() => browser.close())
     const services = () =>

@@ -91,6 +91,7 @@ export function pageOf({ rows = [], members = [], ...state }: Partial<ClusterSta
     cluster: 'shop',
     seenBy: 'api-1',
     lost: null,
+    ageMs: 0,
     events: [],
     ...viewOf({
       rows,

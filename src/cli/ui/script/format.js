@@ -26,13 +26,9 @@ export function formatGauge(gauge, value) {
   return value > 0 && value < 1 ? '<1%' : `${Math.round(value)}%`
 }
 
-/**
- * Truncates in the middle, because the nodes of a deployment share a prefix and differ in their suffix.
- * @param {string} name
- */
-export function shortName(name) {
-  const letters = [...name]
-  return letters.length <= 15 ? name : `${letters.slice(0, 8).join('')}…${letters.slice(-5).join('')}`
+/** Keeps at most three texts, and counts the rest. @param {readonly string[]} texts */
+export function firstFew(texts) {
+  return texts.length <= 3 ? texts : [...texts.slice(0, 2), `and ${texts.length - 2} more`]
 }
 
 /** Rounds to few digits, because a card has little room. @param {number} value */
@@ -47,7 +43,7 @@ export function formatTime(ms) {
   return ms < 1_000 ? `${formatBrief(ms)} ms` : `${formatBrief(ms / 1_000)} s`
 }
 
-/** Formats the age of a call, which can be hours. @param {number | null | undefined} ms */
+/** Formats an age, which can be hours. @param {number | null | undefined} ms */
 export function formatAge(ms) {
   if (ms === null || ms === undefined || ms < 120_000) return formatTime(ms)
   return ms < 7_200_000 ? `${Math.floor(ms / 60_000)} min` : `${Math.floor(ms / 3_600_000)} h`

@@ -8,7 +8,7 @@
  * @property {Mark} [mark]
  * @property {Readonly<Record<string, string>>} texts
  * @property {Readonly<Record<string, Mark | undefined>>} [marks] The severity of each element, keyed like `texts`.
- * @property {Readonly<Record<string, string>>} [titles] Tooltips with the full text of truncated elements.
+ * @property {Readonly<Record<string, string>>} [titles] Tooltips, keyed like `texts`.
  * @property {Trend} [trend]
  * @property {Readonly<Record<string, string | undefined>>} [attributes] Further attributes of the row.
  */
@@ -41,11 +41,12 @@ export function setAttribute(element, name, value) {
 export function drawList(id, items) {
   const list = byId(id)
   const template = /** @type {HTMLTemplateElement} */ (byId(`${id}-item`))
+  const focused = list.contains(document.activeElement) ? document.activeElement : null
+  const wasVisible = focused?.matches(':focus-visible')
   const former = new Map([...list.children].map((child) => [child.getAttribute('data-key'), child]))
   for (const { key } of items) former.delete(key)
   for (const child of former.values()) child.remove()
   const kept = new Map([...list.children].map((child) => [child.getAttribute('data-key'), child]))
-  const focused = document.activeElement
   items.forEach(({ key, mark, texts, marks = {}, titles = {}, attributes = {}, trend }, index) => {
     const made = kept.get(key) ?? template.content.firstElementChild?.cloneNode(true)
     const element = /** @type {Element} */ (made)
@@ -63,8 +64,9 @@ export function drawList(id, items) {
     // The list is a single tab stop, and the arrow keys move between its rows.
     setAttribute(element.querySelector('button'), 'tabindex', index === 0 ? '0' : '-1')
   })
-  // Moving a row in the DOM drops its focus, so the focus is restored.
+  // Moving or removing a row drops its focus, so the focus is restored or passed on.
   if (focused instanceof HTMLElement && list.contains(focused)) focused.focus({ preventScroll: true })
+  else if (focused !== null) (list.querySelector('button') ?? byId('filter')).focus({ preventScroll: !wasVisible })
 }
 
 /**

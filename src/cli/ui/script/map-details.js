@@ -6,7 +6,7 @@
  */
 import { formatAge, formatCount, formatGauge, formatNumber, formatRate, formatTime } from './format.js'
 import { byId, drawList, setAttribute, setText } from './lists.js'
-import { KINDS, markOf, reasonOf, unfinishedOf } from './map-labels.js'
+import { isStopped, KINDS, markOf, reasonOf, unfinishedOf } from './map-labels.js'
 
 const INSTANCE_TITLES = { service: 'Instance', group: 'Member', process: 'Replica' }
 
@@ -14,7 +14,6 @@ const INSTANCE_TITLES = { service: 'Instance', group: 'Member', process: 'Replic
 function rowItem({ name, stats, isCause }) {
   return {
     key: name,
-    titles: { name },
     texts: {
       name,
       badge: isCause ? 'cause' : '',
@@ -58,7 +57,7 @@ export function drawDetails(vertex) {
   const panel = byId('details')
   panel.hidden = vertex === undefined
   if (vertex === undefined) return
-  const { kind, name, verdict, methods, instances, backlog } = vertex
+  const { kind, name, verdict, stats, methods, instances, backlog } = vertex
   setAttribute(panel, 'data-kind', kind)
   setAttribute(panel, 'data-mark', markOf(vertex))
   const hasMeta = instances.some(({ status, meta }) => status !== 'lost' && meta !== '{}')
@@ -66,7 +65,7 @@ export function drawDetails(vertex) {
   setText(byId('details-name'), name)
   const members = `, ${formatCount(instances.length, 'member')}, backlog of ${formatCount(backlog ?? 0, 'event')}`
   setText(byId('details-kind'), [KINDS[kind] + (kind === 'group' ? members : ''), ...unfinishedOf(vertex)].join(', '))
-  setText(byId('details-verdict'), reasonOf(vertex) || verdict)
+  setText(byId('details-verdict'), reasonOf(vertex) || (isStopped(vertex) ? 'down' : stats ? verdict : 'no stats'))
   setText(byId('methods-title'), kind === 'group' ? 'Event' : 'Method')
   setText(byId('instances-title'), INSTANCE_TITLES[kind])
   drawList('methods', methods.map(methodItem))

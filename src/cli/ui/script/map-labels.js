@@ -6,22 +6,27 @@
  * @import { Item } from './lists.js'
  * @import { Edge } from './map-memory.js'
  */
-import { formatAge, formatCount, formatGauge, formatNumber, formatRate, formatTime, shortName } from './format.js'
+import { firstFew, formatAge, formatCount, formatGauge, formatNumber, formatRate, formatTime } from './format.js'
 
 /** @type {Readonly<Record<Verdict, Mark>>} */
 const VERDICT_MARKS = { healthy: 'good', waiting: 'odd', cause: 'bad', absent: 'bad' }
 const BADGES = { healthy: '', waiting: 'waiting', cause: 'cause', absent: 'down' }
 export const KINDS = { service: 'service', group: 'consumer group', process: 'process' }
 const INSTANCE_NOUNS = { service: 'instance', group: 'member', process: 'replica' }
+const RUNNING = ['running', 'suspect']
 export const FINDINGS_MAX = 3
-const NODES_NAMED_MAX = 3
 /** Younger calls come and go between two views, so a card with traffic leaves them out. */
 const LONG_CALL_MS = 1_000
 
+/** Whether a service or a group has no running instance, and yet causes no problem. @param {MapVertex} vertex */
+export function isStopped({ kind, verdict, instances }) {
+  return kind !== 'process' && verdict === 'healthy' && !instances.some(({ status }) => RUNNING.includes(status))
+}
+
 /** @param {MapVertex} vertex @returns {Mark} */
-export function markOf({ verdict, isOnlySlow, isUndecided }) {
-  if (isUndecided) return 'off'
-  return isOnlySlow ? 'odd' : VERDICT_MARKS[verdict]
+export function markOf(vertex) {
+  if (vertex.isUndecided) return 'off'
+  return vertex.isOnlySlow || isStopped(vertex) ? 'odd' : VERDICT_MARKS[vertex.verdict]
 }
 
 /** @param {string | undefined} id The ID of a vertex. @param {PageView} view */
@@ -74,6 +79,7 @@ export function failedPercentOf(vertex, { edges }) {
 function noteOf(vertex) {
   const { kind, verdict, reason, stats, instances, unfinished } = vertex
   if (VERDICT_MARKS[verdict] === 'bad' || vertex.isUndecided) return reasonOf(vertex)
+  if (instances.length === 0) return reason || KINDS[kind]
   const running = instances.filter(({ status }) => status === 'running').length
   const all = formatCount(instances.length, INSTANCE_NOUNS[kind])
   const count = kind === 'service' && running < instances.length ? `${running} of ${all} running` : all
@@ -97,11 +103,11 @@ export function cardItem(vertex, view) {
     mark: markOf(vertex),
     attributes: { 'data-verdict': verdict, 'data-kind': kind, 'data-lost': crash || undefined },
     marks: { failed: failed >= 1 ? 'bad' : undefined },
-    titles: { name: `${name} (${KINDS[kind]})`, reason: note },
+    titles: { name: KINDS[kind], reason: note },
     texts: {
       name,
       reason: note,
-      badge: vertex.isOnlySlow ? 'slow' : BADGES[verdict] || crash,
+      badge: isStopped(vertex) ? 'down' : vertex.isOnlySlow ? 'slow' : BADGES[verdict] || crash,
       rate: queued || (isIdle ? (stats === null ? 'no stats' : noRate) : formatRate(stats.perSecond)),
       failed: isIdle || queued ? '' : formatGauge('failed', failed),
       latency: isIdle || stats.p99Ms === null ? '' : formatTime(stats.p99Ms),
@@ -152,7 +158,7 @@ export function findingItems(view) {
     const item = (rank, mark, state, reason) => {
       return { key: id, rank, causeRank, mark, titles: { reason }, texts: { state, name, reason } }
     }
-    const lost = lostNodes(vertex, view).map(shortName).join(', ')
+    const lost = lostNodes(vertex, view).join(', ')
     const warning = lost === '' ? serviceOf(id, view)?.restarts : `lost its instance on ${lost}`
     if (markOf(vertex) === 'bad') return item(0, 'bad', 'Cause:', reasonOf(vertex))
     if (vertex.isOnlySlow) return item(1, 'odd', 'Slow:', reasonOf(vertex))
@@ -164,19 +170,24 @@ export function findingItems(view) {
   return findings.sort((a, b) => a.rank - b.rank || a.causeRank - b.causeRank)
 }
 
-/** Summarizes what the findings leave out. @param {PageView} view */
-export function summaryOf(view) {
+/** Summarizes what the headline leaves out. @param {PageView} view @param {number} omitted The number of findings. */
+export function summaryOf(view, omitted) {
   const { vertices, edges } = view.map
-  const causes = vertices.filter(({ verdict }) => VERDICT_MARKS[verdict] === 'bad').length
+  if (vertices.length === 0 && view.lost === null) return 'No services are running.'
   const waiting = vertices.filter(({ verdict }) => verdict === 'waiting').length
-  if (vertices.length === 0) return 'No services are running.'
-  if (causes + waiting === 0) {
-    const quiet = edges.length === 0 ? 'No calls were reported.' : 'No service is slow or failing.'
-    const isUndecided = vertices.some((vertex) => vertex.isUndecided)
-    return nodeProblemsOf(view) ?? (isUndecided ? 'Some calls have failed, but too few for a verdict.' : quiet)
-  }
-  const more = causes > FINDINGS_MAX ? [formatCount(causes - FINDINGS_MAX, 'more cause')] : []
-  return [...more, ...(waiting > 0 ? [`${waiting} only waiting`] : [])].join(', ')
+  const stopped = vertices.filter(isStopped).length
+  const counts = [
+    ...(omitted > 0 ? [formatCount(omitted, 'more finding')] : []),
+    ...(waiting > 0 ? [`${waiting} only waiting`] : []),
+    ...(stopped > 0 ? [`${stopped} down without callers`] : []),
+  ].join(', ')
+  if (hasIncident(view) && view.lost === null) return counts
+  const quiet = edges.length === 0 ? 'No calls were reported.' : 'No service is slow or failing.'
+  const isUndecided = vertices.some((vertex) => vertex.isUndecided)
+  const state = nodeProblemsOf(view) ?? (isUndecided ? 'Some calls have failed, but too few for a verdict.' : quiet)
+  return [counts, view.lost === null ? state : 'The current state of the services is unknown.']
+    .filter(Boolean)
+    .join('. ')
 }
 
 /** Names the nodes that are marked with problems, and the worst problem of each. @param {PageView} view */
@@ -185,11 +196,10 @@ function nodeProblemsOf({ nodes }) {
     .filter(({ mark }) => mark === 'bad' || mark === 'odd')
     .map(({ name, state, troubles }) => {
       const words = [...(state === 'alive' ? [] : [state]), ...troubles.slice(0, 1)]
-      return `${shortName(name)} (${words.join(', ')})`
+      return `${name} (${words.join(', ')})`
     })
   if (problems.length === 0) return undefined
-  const more = problems.length > NODES_NAMED_MAX ? ` and ${problems.length - NODES_NAMED_MAX} more` : ''
-  return `${formatCount(problems.length, 'node')} with problems: ${problems.slice(0, NODES_NAMED_MAX).join(', ')}${more}.`
+  return `${formatCount(problems.length, 'node')} with problems: ${firstFew(problems).join(', ')}.`
 }
 
 /** Names the nodes whose memory is nearly exhausted, which no card shows. @param {PageView} view */
@@ -197,7 +207,7 @@ export function memoryWarningOf({ nodes }) {
   const [first, ...others] = nodes.filter(({ marks }) => marks.memoryUsed === 'bad')
   if (first === undefined) return ''
   const more = others.length === 0 ? '' : `, and high on ${formatCount(others.length, 'more node')}`
-  return `Memory use is ${formatGauge('memoryUsed', first.figures?.memoryUsed)} on ${shortName(first.name)}${more}.`
+  return `Memory use is ${formatGauge('memoryUsed', first.figures?.memoryUsed)} on ${first.name}${more}.`
 }
 
 /** Says which traffic is missing from the map. @param {ServiceMapView} map */

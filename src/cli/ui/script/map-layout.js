@@ -8,9 +8,9 @@
  * @typedef {{ width: number, height: number }} Size
  * @typedef {object} Layout
  * @property {Size} size
- * @property {Size} card The size of each vertex.
+ * @property {Size} card The size of a vertex without its name. `map.css` has the same widths.
  * @property {boolean} isCompact Whether the cards are small, and the edges have no room for labels.
- * @property {ReadonlyMap<string, Point>} centers
+ * @property {ReadonlyMap<string, Point & Size>} centers The center and the size of each vertex.
  * @property {ReadonlyMap<string, readonly Point[]>} routes The points that each edge passes between its two ends.
  */
 import { Graph as LayoutGraph, layout } from '@dagrejs/dagre'
@@ -18,17 +18,17 @@ import { Graph as LayoutGraph, layout } from '@dagrejs/dagre'
 /** A column with more vertices than `columnMax` is wrapped into several columns. */
 const FULL = {
   columnMax: 6,
-  card: { width: 190, height: 78 },
+  card: { width: 190, height: 60 },
   label: { width: 64, height: 30 },
   gaps: { nodesep: 26, edgesep: 8, ranksep: 22, marginx: 16, marginy: 18 },
 }
 const COMPACT = {
   columnMax: 13,
-  card: { width: 168, height: 35 },
+  card: { width: 168, height: 19 },
   label: { width: 0, height: 0 },
   gaps: { nodesep: 5, edgesep: 0, ranksep: 44, marginx: 12, marginy: 12 },
 }
-const FULL_VERTICES_MAX = 16
+export const FULL_VERTICES_MAX = 16
 /** Larger graphs are not laid out with other alignments, because each attempt blocks the page. */
 const ATTEMPT_EDGES_MAX = 150
 /** @type {readonly GraphLabel[]} */
@@ -44,9 +44,10 @@ const LABEL_STOPS = [0.5, 0.4, 0.6, 0.3, 0.7, 0.2, 0.8, 0.12, 0.88]
 
 /**
  * Tries several layouts, and returns the one that fits a wide screen best. A later attempt must be clearly better.
- * @param {Graph} graph @returns {Layout}
+ * @param {Graph} parts @param {readonly number[]} nameHeights One for each vertex. @returns {Layout}
  */
-export function layOut(graph) {
+export function layOut(parts, nameHeights) {
+  const graph = { ...parts, nameHeights }
   const plain = attempt(graph, {}, [])
   const ties = wrappingTies(plain)
   const first = ties.length === 0 ? plain : attempt(graph, {}, ties)
@@ -73,10 +74,10 @@ function wrappingTies({ centers, isCompact }) {
 }
 
 /**
- * @param {Graph} graph @param {GraphLabel} options @param {readonly { from: string, to: string }[]} ties
- * @returns {Layout}
+ * @param {Graph & { nameHeights: readonly number[] }} graph @param {GraphLabel} options
+ * @param {readonly { from: string, to: string }[]} ties @returns {Layout}
  */
-function attempt({ vertices, edges }, options, ties) {
+function attempt({ vertices, edges, nameHeights }, options, ties) {
   const isCompact = vertices.length > FULL_VERTICES_MAX
   const { card, label, gaps } = isCompact ? COMPACT : FULL
   const graph = new LayoutGraph({ multigraph: true })
@@ -85,7 +86,8 @@ function attempt({ vertices, edges }, options, ties) {
   const keys = new Map(vertices.map(({ id }, index) => [id, `v${index}`]))
   const keyOf = (/** @type {string} */ id) => keys.get(id) ?? ''
   const links = edges.map(({ id, from, to }, index) => ({ id, v: keyOf(from), w: keyOf(to), name: `e${index}` }))
-  for (const key of keys.values()) graph.setNode(key, { ...card })
+  for (const [index, height] of nameHeights.entries())
+    graph.setNode(`v${index}`, { ...card, height: card.height + height })
   for (const { v, w, name } of links) graph.setEdge(v, w, { ...label, labelpos: 'c' }, name)
   for (const { from, to } of ties) graph.setEdge(keyOf(from), keyOf(to), { weight: 10 }, 'tie')
   if (vertices.length > 0) layout(graph)
@@ -113,7 +115,7 @@ export function fitted(natural, space) {
     ...natural,
     scale,
     size: { width: width * byX, height: height * byY },
-    centers: new Map([...natural.centers].map(([id, center]) => [id, move(center)])),
+    centers: new Map([...natural.centers].map(([id, center]) => [id, { ...center, ...move(center) }])),
     routes: new Map([...natural.routes].map(([id, points]) => [id, points.map(move)])),
   }
 }
@@ -128,7 +130,7 @@ export function curveOf({ card, centers, routes }, { id, from, to }) {
   /** The edges of a card are spread along its side, so that their arrows do not cover each other. */
   const sideOf = (center = origin, toward = origin) => ({
     x: center.x + Math.sign(toward.x - center.x) * (card.width / 2 + 1),
-    y: center.y + 0.35 * card.height * Math.tanh((toward.y - center.y) / 150),
+    y: center.y + 0.45 * card.height * Math.tanh((toward.y - center.y) / 150),
   })
   const [start, end] = [sideOf(centers.get(from), route[0]), sideOf(centers.get(to), route.at(-1))]
   // Every second point lies in a column of cards. The edge crosses that column horizontally, between two cards.

@@ -17,7 +17,7 @@ import {
   memoryWarningOf,
   summaryOf,
 } from './map-labels.js'
-import { curveOf, fitted, freeBoxOn, layOut } from './map-layout.js'
+import { curveOf, FULL_VERTICES_MAX, fitted, freeBoxOn, layOut } from './map-layout.js'
 import { withIdleParts } from './map-memory.js'
 
 /** @type {Readonly<Record<string, readonly [x: number, y: number]>>} */
@@ -41,9 +41,23 @@ let matches
 export function showMap(view, predicate) {
   const graph = withIdleParts(view.map, performance.now())
   const shape = JSON.stringify([graph.vertices, graph.edges].map((items) => items.map(({ id }) => id)))
-  shown = { view, graph, shape, layout: shown?.shape === shape ? shown.layout : layOut(graph) }
+  const layout = shown?.shape === shape ? shown.layout : layOut(graph, nameHeights(graph, view))
+  shown = { view, graph, shape, layout }
   matches = predicate
   draw()
+}
+
+/**
+ * Measures the name on each card, because a long name wraps and makes its card taller.
+ * @param {Graph} graph @param {PageView} view
+ */
+function nameHeights({ vertices }, view) {
+  byId('map').className = vertices.length > FULL_VERTICES_MAX ? 'compact' : ''
+  drawList(
+    'vertices',
+    vertices.map((vertex) => cardItem(vertex, view)),
+  )
+  return [...byId('vertices').querySelectorAll('.name')].map((name) => name.clientHeight)
 }
 
 function draw() {
@@ -51,23 +65,21 @@ function draw() {
   const { view, graph, layout } = shown
   byId('map').classList.toggle('empty', graph.vertices.length === 0)
   byId('map').classList.toggle('small', graph.vertices.length <= SMALL_MAP_VERTICES && selected === undefined)
-  byId('map').classList.toggle('compact', layout.isCompact)
   const findings = findingItems(view)
   drawList('findings', findings.slice(0, FINDINGS_MAX))
-  const subjects = selected === undefined ? findings.map(({ key }) => key) : [selected]
+  const subjects = findings.slice(0, FINDINGS_MAX).map(({ key }) => key)
   setText(byId('last-error'), lastErrorOf(subjects, view))
+  setText(byId('details-error'), selected === undefined ? '' : lastErrorOf([selected], view))
   for (const finding of byId('findings').querySelectorAll('button')) finding.tabIndex = 0
-  setText(byId('map-summary'), summaryOf(view))
+  setText(byId('map-summary'), summaryOf(view, findings.length - subjects.length))
   setText(byId('memory-warning'), memoryWarningOf(view))
   setText(byId('map-gaps'), gapsOf(view.map))
   drawDetails(graph.vertices.find(({ id }) => id === selected))
   const viewport = byId('viewport')
   // The margin keeps rounding errors from adding scroll bars.
   const placed = fitted(layout, { width: viewport.offsetWidth - 2, height: viewport.offsetHeight - 2 })
-  const { size, card, scale } = placed
-  const lengths = { width: size.width, height: size.height, 'card-width': card.width, 'card-height': card.height }
-  for (const [name, pixels] of Object.entries(lengths)) viewport.style.setProperty(`--${name}`, `${pixels}px`)
-  viewport.style.setProperty('--scale', String(scale))
+  for (const [name, pixels] of Object.entries(placed.size)) viewport.style.setProperty(`--${name}`, `${pixels}px`)
+  viewport.style.setProperty('--scale', String(placed.scale))
   drawVertices(graph, placed, view)
   drawEdges(graph, placed)
 }
@@ -89,6 +101,7 @@ function drawVertices({ vertices }, { centers }, view) {
   vertices.forEach(({ id, name, instances }, index) => {
     place(byId('vertices').children[index], centers.get(id))
     const button = byId('vertices').children[index]?.querySelector('button') ?? null
+    button?.style.setProperty('min-height', `${centers.get(id)?.height}px`)
     setAttribute(button, 'tabindex', id === stop ? '0' : '-1')
     setAttribute(button, 'aria-expanded', String(id === selected))
     button?.classList.toggle('faded', matches?.([name, ...instances.map(({ node }) => node)]) === false)
@@ -113,7 +126,7 @@ function drawEdges({ edges }, placed) {
   const labels = [...byId('edge-labels').children]
   const sizes = labels.map((label) => ({ width: label.clientWidth, height: label.clientHeight }))
   // A compact map has no room between its cards, so its labels may cover them.
-  const boxes = placed.isCompact ? [] : [...placed.centers.values()].map((center) => ({ ...center, ...placed.card }))
+  const boxes = placed.isCompact ? [] : [...placed.centers.values()]
   for (const { index } of items.sort((a, b) => b.urgency - a.urgency)) {
     const box = sizes[index]?.width && paths[index] ? freeBoxOn(paths[index], sizes[index], boxes) : undefined
     if (box !== undefined) boxes.push(box)
@@ -139,6 +152,7 @@ function select(id) {
   const focused = id ?? selected
   selected = id
   draw()
+  byId('details').scrollIntoView({ block: 'nearest' })
   focusVertex(focused)
 }
 

@@ -85,23 +85,17 @@ function nodeItem({ name, mark, state, troubles, tags, up, figures, marks, addre
     mark,
     marks,
     trend,
-    titles: { troubles: troubles.join(', '), tags: tags.join(' ') },
     texts: {
       name,
       state,
       address,
       tags: tags.join(' '),
       up: up ?? '–',
-      troubles: firstOf(troubles),
+      troubles: troubles.join(', '),
       ...Object.fromEntries(readings),
       ...((figures?.memoryUsed ?? null) === null ? { memoryUsed: '' } : {}),
     },
   }
-}
-
-/** @param {readonly string[]} texts */
-function firstOf([first = '', ...others]) {
-  return others.length === 0 ? first : `${first} +${others.length}`
 }
 
 /**

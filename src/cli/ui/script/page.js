@@ -5,24 +5,25 @@
  * @import { EventView, Mark, NodeView, PageView, ServiceView } from '../page-view.js'
  * @import { Item } from './lists.js'
  */
-import { shortName } from './format.js'
+import { formatAge } from './format.js'
 import { byId, drawList, setText } from './lists.js'
 import { showMap } from './map.js'
 import { drawNodes, inOrder, setMouseOnRows, sortBy } from './node-table.js'
 import { drawServices } from './service-list.js'
 import { drawTotals } from './totals.js'
 
-/** The server sends a view every second. After this long without a view, the page is marked as stale. */
+/** The server sends a view every second. After this long without a view, a notice covers the page. */
 const STALE_MS = 3_500
 
 /** @type {PageView | undefined} */
 let view
-/** @type {ReturnType<typeof setTimeout> | undefined} */
-let watchdog
+/** When the latest view arrived. The wall clock is used, because it keeps running while the computer sleeps. */
+let receivedAt = Date.now()
 /** Whether the user has unfolded the former members, and shoal's own services. */
 const expanded = { nodes: false, services: false }
 
 const filter = /** @type {HTMLInputElement} */ (byId('filter'))
+const notice = /** @type {HTMLDialogElement} */ (byId('notice'))
 
 /**
  * Returns the filter predicate. It matches exactly if the filter is a node or service name, and otherwise by substring.
@@ -46,7 +47,9 @@ function draw() {
   const { nodes, services, events } = view
   const nodesOf = (/** @type {ServiceView} */ { running, others }) => [...running, ...others.map(({ node }) => node)]
   const providers = new Set(services.filter(({ name }) => matches([name])).flatMap(nodesOf))
-  const shownServices = services.filter((service) => matches([service.name, ...nodesOf(service)]))
+  const shownServices = services.filter((service) =>
+    matches([service.name, service.lastError ?? '', ...nodesOf(service)]),
+  )
   const isFiltered = filter.value.trim() !== ''
   showMap(view, isFiltered ? matches : undefined)
   drawTotals(view)
@@ -56,7 +59,7 @@ function draw() {
     ),
     { isExpanded: expanded.nodes, isFiltered },
   )
-  drawServices(shownServices, view.map, { isExpanded: expanded.services, isFiltered })
+  drawServices(shownServices, view, { isExpanded: expanded.services, isFiltered })
   drawList('events', events.filter(({ name, node, what }) => matches([name, node, what])).map(eventItem))
 }
 
@@ -73,13 +76,19 @@ function setStatus(mark, text) {
   document.title = [...alerts.filter((each) => !each.startsWith('0')), cluster].join(' · ')
 }
 
-/**
- * Restarts the watchdog. A hung command or a broken tunnel leaves the connection open, so no error event would fire.
- */
-function resetWatchdog() {
-  const since = new Date().toTimeString().slice(0, 8)
-  clearTimeout(watchdog)
-  watchdog = setTimeout(() => setStatus('bad', `no updates from shoal ui since ${since}`), STALE_MS)
+/** Formats the age of the data in whole seconds. @param {number} ms */
+function ageText(ms) {
+  return formatAge(1_000 * Math.ceil(ms / 1_000))
+}
+
+/** Covers the page while no views arrive. A hung command or a broken tunnel can also leave the connection open. */
+function checkConnection() {
+  const [isClosed, silentMs] = [source.readyState === EventSource.CLOSED, Date.now() - receivedAt]
+  if (!isClosed && silentMs < STALE_MS) return
+  setStatus('bad', isClosed ? 'shoal ui has stopped, or its connection has closed' : 'no updates from shoal ui')
+  setText(byId('notice-title'), `No updates from shoal ui for ${ageText(silentMs)}`)
+  notice.classList.toggle('closed', isClosed)
+  if (!notice.open) notice.showModal()
 }
 
 /** Folds or unfolds the last rows of a list, and scrolls to the first unfolded row. @param {keyof typeof expanded} id */
@@ -90,24 +99,32 @@ function toggleFold(id) {
   byId(id).children[length]?.scrollIntoView({ block: 'center' })
 }
 
+/** A change of the filter adds or removes rows, which can push the focused row out of view. */
+function revealFocus() {
+  if (isInList(document.activeElement)) document.activeElement.scrollIntoView({ block: 'nearest' })
+}
+
 /** @param {EventTarget | null} target @returns {target is HTMLButtonElement} */
 function isInList(target) {
   return target instanceof HTMLButtonElement && byId('processes').contains(target)
 }
 
 const source = new EventSource('events')
-resetWatchdog()
+setInterval(checkConnection, 500)
 source.addEventListener('message', ({ data }) => {
   const shown = /** @type {PageView} */ (JSON.parse(data))
   view = shown
-  if (shown.lost === null) setStatus('good', `live, as seen by ${shortName(shown.seenBy)}`)
-  else setStatus('bad', `out of date: ${shown.lost}`)
+  receivedAt = Date.now()
+  notice.close()
+  document.body.style.setProperty('--age', `"as of ${ageText(shown.ageMs)} ago"`)
+  if (shown.lost === null) setStatus('good', `live, as seen by ${shown.seenBy}`)
+  else setStatus('bad', `out of date for ${ageText(shown.ageMs)}: ${shown.lost}`)
   draw()
-  resetWatchdog()
 })
 source.addEventListener('error', () => {
-  clearTimeout(watchdog)
-  setStatus('bad', 'shoal ui has stopped; start it again and open its new address')
+  // The browser would reconnect, and send the token to whichever program has taken the port.
+  source.close()
+  checkConnection()
 })
 
 filter.addEventListener('input', draw)
@@ -125,12 +142,16 @@ byId('processes').addEventListener('click', ({ target }) => {
   else if (target.id === 'services-fold') toggleFold('services')
   else filter.value = filter.value === target.textContent ? '' : (target.textContent ?? '')
   draw()
+  if (!target.matches('.fold')) revealFocus()
 })
 document.addEventListener('keydown', (event) => {
   const { key, target } = event
   if (key === 'Escape') {
     filter.value = ''
-    if (target instanceof HTMLElement && byId('nodes').contains(target)) target.blur()
+    // Sorting resumes once the focus has left the rows.
+    if (byId('nodes').contains(document.activeElement)) byId('sort-name').focus()
+    draw()
+    revealFocus()
   } else if (key === '/' && target !== filter) {
     event.preventDefault()
     filter.select()
@@ -140,5 +161,4 @@ document.addEventListener('keydown', (event) => {
     const next = key === 'ArrowDown' ? row?.nextElementSibling : row?.previousElementSibling
     next?.querySelector('button')?.focus()
   }
-  if (key === 'Escape') draw()
 })

@@ -4,39 +4,34 @@
  * @import { Mark, PageView, ServiceView } from '../page-view.js'
  * @import { Item } from './lists.js'
  */
-import { shortName } from './format.js'
+import { firstFew } from './format.js'
 import { byId, drawList, setAttribute, setText } from './lists.js'
 import { reasonOf } from './map-labels.js'
 
-/** @param {ServiceView} service @param {PageView['map']} map @returns {Item} */
-function serviceItem(service, { vertices }) {
+/** @param {ServiceView} service @param {PageView} view @returns {Item} */
+function serviceItem(service, { map, lost }) {
   const { name, mark, versions, running, others, isErrorOld, restarts = '' } = service
-  const cause = vertices.find(({ id, verdict }) => id === `service:${name}` && verdict === 'cause')
+  const vertex = map.vertices.find(({ id, verdict }) => id === `service:${name}` && verdict !== 'healthy')
   // Below a current failure, an old error would read as its explanation.
-  const lastError = cause !== undefined && !cause.isOnlySlow && isErrorOld ? '' : (service.lastError ?? '')
+  const lastError = vertex?.verdict === 'cause' && !vertex.isOnlySlow && isErrorOld ? '' : (service.lastError ?? '')
   const all = new Set([...running, ...others.map(({ node }) => node)]).size
   /** @param {Mark} wanted */
-  const linesFor = (wanted) => {
-    const lines = others
-      .filter((other) => other.mark === wanted)
-      .map(({ node, status }) => `${shortName(node)}: ${status}`)
-    return lines.length <= 3 ? lines : [...lines.slice(0, 2), `and ${lines.length - 2} more`]
-  }
+  const linesFor = (wanted) =>
+    firstFew(others.filter((other) => other.mark === wanted).map(({ node, status }) => `${node}: ${status}`))
   const healthy = running.filter((node) => !others.some((other) => other.node === node))
   const share = running.length === all ? `on ${all}` : `on ${running.length} of ${all}`
   return {
     key: name,
     mark,
-    titles: { where: healthy.join(', '), history: lastError },
     texts: {
       name,
       versions: versions.join(', '),
-      state: running.length === 0 ? 'not running' : share,
-      cause: cause === undefined ? '' : reasonOf(cause),
+      state: running.length > 0 ? share : lost === null ? 'down' : 'unknown',
+      cause: vertex === undefined ? '' : reasonOf(vertex),
       missing: linesFor('bad').join('\n'),
       ailing: [...linesFor('odd'), restarts].join('\n').trim(),
       history: lastError,
-      where: [...linesFor('off'), ...healthy.map(shortName)].join(', '),
+      where: [...linesFor('off'), ...firstFew(healthy)].join(', '),
     },
   }
 }
@@ -44,16 +39,16 @@ function serviceItem(service, { vertices }) {
 /**
  * Folds shoal's own services below those of the application. The fold shows whether any of them has a problem.
  * @param {readonly ServiceView[]} services The services that match the filter.
- * @param {PageView['map']} map
+ * @param {PageView} view
  * @param {{ isExpanded: boolean, isFiltered: boolean }} state
  */
-export function drawServices(services, map, { isExpanded, isFiltered }) {
+export function drawServices(services, view, { isExpanded, isFiltered }) {
   const own = services.filter(({ isBuiltIn }) => !isBuiltIn)
   const builtIn = services.filter(({ isBuiltIn }) => isBuiltIn)
   const isOpen = isExpanded || (isFiltered && own.length === 0)
   drawList(
     'services',
-    (isOpen ? services : own).map((service) => serviceItem(service, map)),
+    (isOpen ? services : own).map((service) => serviceItem(service, view)),
   )
   setText(byId('services-count'), `${own.length}`)
   const unhealthy = builtIn.filter(({ mark }) => mark === 'bad' || mark === 'odd')

@@ -3,7 +3,7 @@
  *
  * @import { Gauge, Mark, PageView } from '../page-view.js'
  */
-import { formatGauge, formatNumber, formatTime, PERCENT_GAUGES, shortName } from './format.js'
+import { firstFew, formatGauge, formatNumber, formatTime, PERCENT_GAUGES } from './format.js'
 import { byId, drawTrend, setAttribute, setText } from './lists.js'
 import { failedPercentOf, markOf } from './map-labels.js'
 
@@ -15,47 +15,57 @@ function drawTotal(id, { value, note, mark }) {
 }
 
 /**
- * Returns the values that the cards show for a gauge.
+ * Returns the value of each card for a gauge. Callers only repeat the values of a cause, so they are left out.
  * @param {Gauge} gauge @param {PageView['map']} map @returns {{ name: string, value: number, mark: Mark | undefined }[]}
  */
 function cardValues(gauge, map) {
+  const isTime = gauge === 'p99'
+  if (!isTime && gauge !== 'failed') return []
   return map.vertices.flatMap((vertex) => {
-    const { name, stats, backlog, verdict } = vertex
-    if (stats === null || stats.perSecond === 0) return []
-    const mark = verdict === 'healthy' ? undefined : markOf(vertex)
-    if (gauge === 'p99' && stats.p99Ms !== null) return { name, value: stats.p99Ms, mark }
-    const value = failedPercentOf(vertex, map)
-    return gauge === 'failed' && !backlog ? { name, value, mark: value >= 1 ? 'bad' : undefined } : []
+    const { id, kind, name, stats, backlog, verdict } = vertex
+    if (verdict === 'waiting' || (verdict === 'healthy' && kind === 'process')) return []
+    if (backlog && !isTime) return []
+    const own = stats?.perSecond ? (isTime ? stats.p99Ms : failedPercentOf(vertex, map)) : null
+    // A cause does not measure the calls that queue or never reach it, so its callers may see much worse values.
+    const incoming = map.edges.filter(({ to }) => to === id && verdict !== 'healthy')
+    const seen = Math.max(0, ...incoming.map(({ stats }) => stats[isTime ? 'p99Ms' : 'failedPercent'] ?? 0))
+    const [label, value] = seen > 2 * (own ?? 0) ? [`calls to ${name}`, seen] : [name, own]
+    if (value === null) return []
+    if (isTime) return { name: label, value, mark: verdict === 'healthy' ? undefined : markOf(vertex) }
+    return { name: label, value, mark: value >= 1 ? 'bad' : undefined }
   })
 }
 
 /** @param {PageView} shown */
 export function drawTotals({ map, nodes, trend }) {
-  const living = nodes.filter(({ life }) => life === 'lives')
+  const living = nodes.filter(({ life, state }) => life === 'lives' && state !== 'unknown')
+  const unknown = nodes.filter(({ state }) => state === 'unknown').length
   const died = nodes.filter(({ life }) => life === 'died').map(({ name }) => name)
   const unhealthy = living.filter(({ mark }) => mark === 'bad' || mark === 'odd').length
-  const others = unhealthy > 0 ? `${unhealthy} with problems` : ''
+  const all = living.length + unknown + died.length
+  const others = unknown > 0 ? `no answer from ${unknown}` : unhealthy > 0 ? `${unhealthy} with problems` : ''
   drawTotal('alive', {
-    value: died.length === 0 ? String(living.length) : `${living.length} of ${living.length + died.length}`,
-    note: died.length === 0 ? others : `${died.length} died: ${died.map(shortName).join(', ')}`,
-    mark: died.length === 0 ? undefined : 'bad',
+    value: all === living.length ? String(all) : `${living.length} of ${all}`,
+    note: died.length === 0 || unknown > 0 ? others : `${died.length} died: ${firstFew(died).join(', ')}`,
+    mark: all === living.length ? undefined : 'bad',
   })
   const figures = living.flatMap((node) => node.figures ?? [])
   const calls = figures.reduce((sum, each) => sum + (each.calls ?? 0), 0)
   drawTotal('calls', { value: figures.length === 0 ? '–' : formatNumber(calls), note: '' })
   drawTrend(byId('calls'), trend)
+  const hasCause = map.vertices.some(({ verdict }) => verdict !== 'healthy')
   for (const gauge of /** @type {const} */ (['failed', 'p99', 'lag', 'memoryUsed'])) {
     const ofCards = cardValues(gauge, map)
     const ofNodes = living.flatMap(({ name, marks, figures }) => {
       const value = figures?.[gauge] ?? null
       return value === null ? [] : { name, value, mark: marks[gauge] }
     })
-    const isOnMap = ofCards.length > 0 && map.nodesWithoutTraffic === 0
+    const isOnMap = ofCards.length > 0 && (map.nodesWithoutTraffic === 0 || hasCause)
     const [worst] = (isOnMap ? ofCards : [...ofCards, ...ofNodes]).sort((a, b) => b.value - a.value)
     if (worst === undefined) drawTotal(gauge, { value: '–', note: '' })
     else {
       const value = PERCENT_GAUGES.includes(gauge) ? formatGauge(gauge, worst.value) : formatTime(worst.value)
-      drawTotal(gauge, { value, note: worst.value === 0 ? '' : shortName(worst.name), mark: worst.mark })
+      drawTotal(gauge, { value, note: worst.value === 0 ? '' : worst.name, mark: worst.mark })
     }
   }
 }
