@@ -1,7 +1,7 @@
 /** Copies the expected fields of a node's response, and bounds their size. */
 import { clip } from '../base/names.js'
 
-const TEXT_LENGTH_MAX = 400
+const TEXT_LENGTH_MAX = 1_000
 const ITEMS_MAX = 1_000
 
 export function clipResponseText(text: string): string {

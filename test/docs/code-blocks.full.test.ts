@@ -41,6 +41,7 @@ function problems(all: readonly CodeBlock[]): string[] {
   const own = {
     ...options,
     paths,
+    lib: [...(options.lib ?? []), 'lib.esnext.temporal.d.ts'],
     isolatedDeclarations: false,
     declaration: false,
     experimentalDecorators: true, // for NestJS

@@ -81,7 +81,12 @@ it('the statement for old IDs removes receipts from before its date, and the con
   await net.run(node.provide(Wallets, {}))
   for (const batch of ['old', 'new']) {
     for (let index = 0; index < 32; index++)
-      await net.run(wallets.updateOnce('ada', { id: `${batch}-${index}`, input: 1 }, (sum = 0) => ({ state: sum + 1, result: sum })))
+      await net.run(
+        wallets.updateOnce('ada', { id: `${batch}-${index}`, input: 1 }, (sum = 0) => ({
+          state: sum + 1,
+          result: sum,
+        })),
+      )
     await net.advance(5_000)
     net.skipWallTime(10 * 86_400_000)
   }

@@ -19,7 +19,9 @@ export function showServices(
   { json, now, name }: ListingOptions & { readonly name: string | undefined },
 ): void {
   const instances = client.instances().filter(({ service }) => name === undefined || service === name)
-  const listed = instances.filter(({ service, status }) => service === name || !isBuiltIn(service) || status === 'failed')
+  const listed = instances.filter(
+    ({ service, status }) => service === name || !isBuiltIn(service) || status === 'failed',
+  )
   if (json) screen.print(jsonLine(instances.map(describeWithGroups)))
   else {
     const showsMeta = name !== undefined && listed.some((each) => describeMeta(each) !== '{}')

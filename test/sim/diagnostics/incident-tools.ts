@@ -73,7 +73,9 @@ export async function askDoctor(
     const instances = instancesOf(observer)
     const probes = await net.run(Promise.all(nodes().map((node) => probe(net, observer, node).catch(() => []))))
     const all = probes.flat()
-    const measured = all.some((each) => statsOf(each)?.inFlight) ? all : all.map((each) => ({ ...each, traffic: undefined }))
+    const measured = all.some((each) => statsOf(each)?.inFlight)
+      ? all
+      : all.map((each) => ({ ...each, traffic: undefined }))
     return diagnose(measured, 'test', instances).filter(({ check }) => !UNSIMULATED.includes(check))
   }
   let findings = await check()
@@ -91,7 +93,8 @@ export async function probe(net: TestNetwork, observer: ShoalNode, node: ShoalNo
   const options = { nodes: [node.name], timeout: 5_000 }
   const read = async (count: number, ...args: unknown[]): Promise<unknown[]> => {
     const items: unknown[] = []
-    for await (const item of observer.streamCb(NODE_MODULE, 'figures', args, options)) if (items.push(item) === count) break
+    for await (const item of observer.streamCb(NODE_MODULE, 'figures', args, options))
+      if (items.push(item) === count) break
     return items
   }
   const members = node.members()

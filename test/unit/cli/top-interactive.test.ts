@@ -38,29 +38,32 @@ it('top keeps drawing its filtered rows with a warning while a poll hangs, and r
 it.each([
   [200, /no stats from 1 node; 1 died: database-1 \d+s ago\n/],
   [44, /no stats from 1 node \(and 1 more warning\)\n/],
-])('top shows a current problem before a past death, and counts what does not fit into %i columns', async (columns, line) => {
-  vi.useFakeTimers()
-  onTestFinished(() => void vi.useRealTimers())
-  const members = [memberNamed('web-1'), memberNamed('database-1', 'dead')]
-  const deaths = [{ node: 'database-1', bootId: '', agoMs: 5_000, before: 2, wasReached: true }]
-  const refuse = () => Promise.reject(new Error('refused'))
-  const rpc = {
-    callCb: async () => ({ ...EMPTY_REPORT, deaths }),
-    streamCb: () => ({ [Symbol.asyncIterator]: () => ({ next: refuse }) }),
-  }
-  const client = {
-    members,
-    live: members.slice(0, 1),
-    source: { name: 'web-1' },
-    refresh: () => new Promise(() => {}),
-    rpc: async () => ({ calls: rpc }),
-    instances: () => [],
-  } as unknown as ClusterClient
-  const screen = { ...recordingScreen(columns), isTerminal: true }
-  const running = top(client, screen, false, { by: 'service' })
-  await vi.advanceTimersByTimeAsync(1_500)
-  const drawn = screen.printed.at(-1)
-  screen.interrupt()
-  await running
-  expect(drawn).toMatch(line)
-})
+])(
+  'top shows a current problem before a past death, and counts what does not fit into %i columns',
+  async (columns, line) => {
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    const members = [memberNamed('web-1'), memberNamed('database-1', 'dead')]
+    const deaths = [{ node: 'database-1', bootId: '', agoMs: 5_000, before: 2, wasReached: true }]
+    const refuse = () => Promise.reject(new Error('refused'))
+    const rpc = {
+      callCb: async () => ({ ...EMPTY_REPORT, deaths }),
+      streamCb: () => ({ [Symbol.asyncIterator]: () => ({ next: refuse }) }),
+    }
+    const client = {
+      members,
+      live: members.slice(0, 1),
+      source: { name: 'web-1' },
+      refresh: () => new Promise(() => {}),
+      rpc: async () => ({ calls: rpc }),
+      instances: () => [],
+    } as unknown as ClusterClient
+    const screen = { ...recordingScreen(columns), isTerminal: true }
+    const running = top(client, screen, false, { by: 'service' })
+    await vi.advanceTimersByTimeAsync(1_500)
+    const drawn = screen.printed.at(-1)
+    screen.interrupt()
+    await running
+    expect(drawn).toMatch(line)
+  },
+)

@@ -230,5 +230,7 @@ it('doctor prints the causes of the service map in its order, and explains a tim
   expect(findings.filter(({ check }) => check === 'causes')).toMatchObject(
     causes.map(({ name }) => ({ ok: true, text: expect.stringMatching(`^'${name}\\.`) })),
   )
-  expect(findings.find(({ text }) => text.includes("calls of 'cart'"))?.text).toMatch(/^the probable cause is 'users.get'/)
+  expect(findings.find(({ text }) => text.includes("calls of 'cart'"))?.text).toMatch(
+    /^the probable cause is 'users.get'/,
+  )
 })

@@ -312,5 +312,5 @@ it('drops malformed rows of unfinished calls, and bounds the rest', () => {
   expect(tryParseUnfinished([null, 1, { ...row, kind: 'other' }, { ...row, running: -1 }])).toEqual([])
   const rows = tryParseUnfinished(Array(500).fill({ ...row, fullLimit: 'all', quietMs: 'long', from: { kind: 1 } }))
   expect(rows).toHaveLength(200)
-  expect(rows?.[0]).toMatchObject({ name: `${'x'.repeat(400)}…`, fullLimit: null, quietMs: null, from: undefined })
+  expect(rows?.[0]).toMatchObject({ name: `${'x'.repeat(1_000)}…`, fullLimit: null, quietMs: null, from: undefined })
 })

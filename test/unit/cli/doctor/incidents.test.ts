@@ -275,13 +275,9 @@ it('rejects malformed responses and truncates long strings', () => {
   const [stats, report] = [STATS, EMPTY_REPORT]
   expect(parseStats({ ...stats, code: 'X', p50Ms: 'all' })).toEqual({ ...stats, p50Ms: null })
   expect(tryParseReport(report)).toEqual(report)
-  expect(tryParseReport({ ...report, stalls: ['x'.repeat(10_000)] })?.stalls[0]).toHaveLength(401)
+  expect(tryParseReport({ ...report, stalls: ['x'.repeat(10_000)] })?.stalls[0]).toHaveLength(1_001)
   for (const junk of [null, undefined, true, Number.NaN, -1, [null], [[]], {}, new Map(), 1n]) {
-    expect([parseStats(junk), tryParseReport(junk), tryParseAddresses(junk)]).toEqual([
-      undefined,
-      undefined,
-      undefined,
-    ])
+    expect([parseStats(junk), tryParseReport(junk), tryParseAddresses(junk)]).toEqual([undefined, undefined, undefined])
     for (const name of Object.keys(stats).filter((each) => !/P\d\dMs$/i.test(each)))
       expect(parseStats({ ...stats, [name]: junk })).toBeUndefined()
     // The invalid rows of `unfinished` are dropped one by one.

@@ -272,7 +272,10 @@ describe('a key at its limit of pending events', () => {
     const refund = `${data} refund`
     const mailer = await scene.subscribe('mailer', { handle: (attempt) => attempt.data === data && emit('a', refund) })
     await net.advance(10_000)
-    expect(mailer.handled.map((each) => each === refund)).toEqual([...Array(limit).fill(false), ...Array(limit).fill(true)])
+    expect(mailer.handled.map((each) => each === refund)).toEqual([
+      ...Array(limit).fill(false),
+      ...Array(limit).fill(true),
+    ])
   })
 })
 

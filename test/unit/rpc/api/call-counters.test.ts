@@ -1,0 +1,13 @@
+/** The latest failure of a service, which the dashboard shows. */
+import { expect, it } from 'vitest'
+import { RpcError } from '../../../../src/base/errors.js'
+import { CallCounter } from '../../../../src/rpc/api/call-counters.js'
+
+it.each([
+  ['keeps the end of a database error behind the names of several hops', 600, /deadlock detected$/],
+  ['marks a message that it shortens', 5_000, /^x{1000}…$/],
+])('%s', (_name, prefixLength, shown) => {
+  const counter = new CallCounter(() => 0)
+  counter.addRejection(new RpcError('REMOTE', `${'x'.repeat(prefixLength)}deadlock detected`, { executed: 'yes' }))
+  expect(counter.byCode.get('REMOTE')?.message).toMatch(shown)
+})
