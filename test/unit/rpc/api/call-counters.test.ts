@@ -7,7 +7,10 @@ it.each([
   ['keeps the end of a database error behind the names of several hops', 600, /deadlock detected$/],
   ['marks a message that it shortens', 5_000, /^x{1000}…$/],
 ])('%s', (_name, prefixLength, shown) => {
-  const counter = new CallCounter(() => 0)
-  counter.addRejection(new RpcError('REMOTE', `${'x'.repeat(prefixLength)}deadlock detected`, { executed: 'yes' }))
+  const counter = new CallCounter('orders', () => 0)
+  counter.addRejection(
+    new RpcError('REMOTE', `${'x'.repeat(prefixLength)}deadlock detected`, { executed: 'yes' }),
+    undefined,
+  )
   expect(counter.byCode.get('REMOTE')?.message).toMatch(shown)
 })
