@@ -92,7 +92,7 @@ it('the statement for old IDs removes receipts from before its date, and the con
   }
   for (const [key, row] of saved) await store.save(key, row, undefined)
   const date = new Date(node.clock.wallTime() - 15 * 86_400_000).toISOString().slice(0, 10)
-  const statement = recipeText(REFERENCE, 'DELETE FROM wallets').replace('wallets', 'lots').replace('2030-01-01', date)
+  const statement = recipeText(REFERENCE, 'DELETE FROM wallets').replace('wallets', 'lots').replace('2020-01-01', date)
   expect((await database.query(statement)).affectedRows).toBe(32)
   const [states = ''] = recipeText(REFERENCE, 'WHERE state IS NOT NULL AND shoal_shape').split('`')
   expect((await database.query(`SELECT id FROM lots ${states}`)).rows).toEqual([{ id: 'ada' }])

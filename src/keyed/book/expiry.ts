@@ -24,7 +24,9 @@ export async function sweepExpiredRows<State>(parts: Parts<State>): Promise<void
 async function sweep<State>(parts: Parts<State>): Promise<void> {
   const { node, table, rows } = parts
   const end = EXPIRY_OFFSET_MS + Math.floor(node.clock.wallTime())
-  let cursor: DueRow | undefined = { key: '', dueAt: EXPIRY_OFFSET_MS, alarms: null }
+  // The cursor skips the rows with alarms. It has a real key, because a table may accept only UUIDs or numbers.
+  const [first] = await rows.due(end, 1, undefined)
+  let cursor: DueRow | undefined = first && { ...first, dueAt: EXPIRY_OFFSET_MS }
   while (cursor !== undefined && (await node.clock.sleep(0))) {
     const page: DueRow[] = await rows.due(end, ROWS_MAX.perPage, cursor)
     const own = page.filter(({ key }) => table.runsAlarmsOf(key))

@@ -16,7 +16,7 @@ type Unchecked = any
 /** Runs TypeScript with the variables of `scope` in place of its imports. Returns the value of the expression `result`. */
 export function runCode(text: string, result: string, scope: object = {}): Unchecked {
   const { code } = transformSync(text.replace(/^import .*|^export (\{.*)?/gm, ''), { loader: 'ts' })
-  return new Function(...Object.keys(scope), `${code}; return ${result}`)(...Object.values(scope))
+  return new Function(...Object.keys(scope), `'use strict'; ${code}; return ${result}`)(...Object.values(scope))
 }
 
 /** Like `runCode`, for the text that `recipeText` returns. */

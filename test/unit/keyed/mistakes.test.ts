@@ -1,6 +1,7 @@
 /** `shoal/keyed` answers each mistake of its user with the value and the remedy. Virtual time. */
 import { runInNewContext } from 'node:vm'
-import { beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it, vi } from 'vitest'
+import type { ShoalNode } from '../../../src/index.js'
 import { type KeyedStore, keyedState, memoryStore } from '../../../src/keyed/index.js'
 import { append, KeyedScene, type List, Lists } from '../../support/add-ons/keyed-scene.js'
 
@@ -34,6 +35,33 @@ it('accepts an instance of a class with its own fields as the store', async () =
   }
   const lists = keyedState<List>(await net.node(), Lists, { store: new ListStore() })
   expect(await net.run(lists.update('k', append('a')))).toEqual(['a'])
+})
+
+it.each<[string, (node: ShoalNode) => ShoalNode]>([
+  ['is frozen', (node) => Object.freeze(node) as ShoalNode],
+  [
+    'is a proxy that binds its methods',
+    (node) =>
+      new Proxy(node, {
+        get: (own, name) => {
+          const value = Reflect.get(own, name)
+          return typeof value === 'function' ? value.bind(own) : value
+        },
+      }),
+  ],
+])('accepts a node that %s', async (_kind, wrap) => {
+  const lists = keyedState<List>(wrap(await net.node()), Lists, { store: memoryStore() })
+  expect(await net.run(lists.update('k', append('a')))).toEqual(['a'])
+})
+
+it('passes only existing keys to due, because a table may accept only UUIDs', async () => {
+  const [node, rows] = [await net.node(), memoryStore()]
+  const due = vi.fn(rows.due)
+  const lots = keyedState<object>(node, Lists, { store: { ...rows, due } })
+  await node.provide(Lists, { add: () => [], put: () => [], async *watch() {} })
+  await net.run(lots.update('lamp', () => ({ $alarms: { close: node.clock.wallTime() + 3_600_000 } })))
+  await net.advance(100_000)
+  expect(new Set(due.mock.calls.map(([, , after]) => after?.key))).toEqual(new Set([undefined, 'lamp']))
 })
 
 it('refuses a wrong node, service, key or change', async () => {

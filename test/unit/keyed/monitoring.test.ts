@@ -57,7 +57,7 @@ it('shows the number and age of due alarms until they are removed', async () => 
 })
 
 it.each([
-  ['has no handler', 'startServer', /^alarm-overdue: .*'mail'.*add its handler/, 4], // Each poll and each sweep for expired operations is a query.
+  ['has no handler', 'startServer', /^alarm-overdue: .*'mail'.*add its handler/, 6], // Each sweep for expired operations adds two queries.
   ['does not provide the service', 'startNode', /^alarm-overdue: .*'mail'.*provide the service/, 2],
 ] as const)(
   'a node that %s polls every 30 s, and reports an alarm that it has seen for a minute',

@@ -66,7 +66,7 @@ describe('the check alarms', () => {
     expect(await doctor()).toEqual([])
     await scene.net.advance(12_000)
     expect(await doctor()).toEqual([
-      `FAIL the alarm 'mail' of 'lots' is due for 50 keys, the oldest for 62 s. On '${node.name}', it has failed for 50 new keys since it last succeeded: read the cause of the fault SERVICE_FAILED in the log`,
+      `FAIL the alarm 'mail' of 'lots' is due for 50 keys, the oldest for 65 s. On '${node.name}', it has failed for 50 new keys since it last succeeded: read the cause of the fault SERVICE_FAILED in the log`,
     ])
     expect(node.metrics()).toMatch(/^shoal_keyed_failing\{.*shoal_alarm="mail".*\} 50$/m)
     handler = removeMail

@@ -307,7 +307,7 @@ describe('a hung subscriber', () => {
 })
 
 it('drops malformed rows of unfinished calls, and bounds the rest', () => {
-  const row = { kind: 'service', name: 'x'.repeat(1_000), method: 'run', running: 1, waiting: 0, dropped: 0 }
+  const row = { kind: 'service', name: 'x'.repeat(2_000), method: 'run', running: 1, waiting: 0, dropped: 0 }
   expect(tryParseUnfinished({})).toBeUndefined()
   expect(tryParseUnfinished([null, 1, { ...row, kind: 'other' }, { ...row, running: -1 }])).toEqual([])
   const rows = tryParseUnfinished(Array(500).fill({ ...row, fullLimit: 'all', quietMs: 'long', from: { kind: 1 } }))

@@ -201,14 +201,23 @@ describe('an operation that is not recorded, so that its ID can be tried again',
 })
 
 describe('the arguments', () => {
-  it.each([undefined, null, '', 'client:', 'client:undefined', 'client:null', 'client-undefined', 7])(
-    'must not have the ID %o',
-    async (id) => {
-      expect(await scene.outcome(server.add('ann', id as string))).toBe('INVALID_ARGUMENT')
-    },
-  )
+  it.each([
+    undefined,
+    null,
+    '',
+    'client:',
+    'client:undefined',
+    'client:null',
+    'client-undefined',
+    'undefined-pay',
+    'null:pay',
+    ':pay',
+    7,
+  ])('must not have the ID %o', async (id) => {
+    expect(await scene.outcome(server.add('ann', id as string))).toBe('INVALID_ARGUMENT')
+  })
 
-  it.each(['0', 'YQ==', 'x-null', 'undefined:7'])('may have the ID %o', async (id) => {
+  it.each(['0', 'YQ==', 'x-null-y', 'fe80::1'])('may have the ID %o', async (id) => {
     expect(await scene.outcome(server.add('ann', id))).toBe(1)
   })
 
