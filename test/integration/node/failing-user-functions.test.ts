@@ -229,6 +229,7 @@ const withKeyedStore =
     })
     await scene.answer(() => node.provide(Lots, { get() {} }))
     await scene.answer(() => lots.update('a', () => ({ price: 1 })))
+    if (member === 'updateOnce') await scene.answer(() => lots.updateOnce('a', { id: 'bid', input: 1 }, broken))
     await scene.net.advance(member === 'purge' ? 601_000 : 5_000)
     await scene.answer(() => lots.delete('a', member === 'delete' ? broken : undefined))
     await scene.answer(() => node.shutdown())
@@ -375,7 +376,7 @@ const SCENARIOS: Record<string, Scenario> = {
   keepOne: onProvider((node, broken) => keepOne(node, 'relay', broken)),
   ...each('KeyedStore', 'load save due purge', withKeyedStore),
   ...each('KeyedStoreOptions', 'alarms migrations', withKeyedStore),
-  'KeyedStoreState.delete': withKeyedStore('delete'),
+  ...each('KeyedStoreState', 'delete updateOnce', withKeyedStore),
   'CronOptions.tasks': withCronTask('tasks'),
   ...each('CronTask', 'on off', withCronTask),
   'TestNetwork.run': (broken, { net }) => (async () => net.run(broken))().catch(() => {}),
@@ -388,8 +389,7 @@ const EXEMPT: Record<string, string> = {
   'CloseOnSignalOptions.drainEventStreams': 'It needs a signal, so web-server-responses.test.ts covers it.',
   'Database.query': 'The tests in unit/keyed cover it.',
   'HeaderCollection.forEach': 'It belongs to a Headers or Map object.',
-  'KeyedLoadSaveOptions.load': 'The tests in unit/keyed cover it.',
-  'KeyedLoadSaveOptions.save': 'The tests in unit/keyed cover it.',
+  'KeyedStoreState.emit': 'It takes an event, whose schema fails the change. The tests in unit/keyed cover it.',
   'ObservableLike.addCallback': 'shoal never calls it.',
   ...Object.fromEntries(
     ['decodePart', 'decodedBytes', 'giveAway', 'takeBack'].map((name) => [
