@@ -85,7 +85,7 @@ export const members = swim.members()
   'shop.mts': `import { createServer } from 'node:http'
 import { createNode, defineService, event, method } from 'shoal'
 import { createGateway } from 'shoal/http'
-import { keyedState } from 'shoal/keyed'
+import { keyedState, sqliteStore } from 'shoal/keyed'
 import { ShoalClient, ShoalServer } from 'shoal/nestjs'
 import { runOnce } from 'shoal/once'
 import { createAdapter } from 'shoal/socket.io'
@@ -100,7 +100,9 @@ await node.publish(Orders.events.placed, { id: '42' })
 export const report = await runOnce(node, 'report:1', () => node.stub(Orders).total({ id: '42' }))
 // @ts-expect-error The ID must be a string.
 await node.stub(Orders).total({ id: 42 })
-export const totals = keyedState<number>(node, Orders, { load: () => undefined, save: async () => 1 })
+export const totals = keyedState<number>(node, Orders, { store: sqliteStore('shop.db', 'totals') })
+// @ts-expect-error A state must be JSON.
+keyedState<{ at: Date }>(node, Orders, { store: sqliteStore('shop.db', 'dates') })
 export const feed = totals.watch('42')
 export const gateway = createGateway(node, [Orders])
 createServer(gateway.listener)
