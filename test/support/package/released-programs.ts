@@ -17,7 +17,18 @@ interface Edit {
 
 export const RELEASE: string = LATEST_RELEASE
 /** All changes that the programs need. An edit without an upgrade step would hide a break. */
-const EDITS: readonly Edit[] = []
+const EDITS: readonly Edit[] = [
+  {
+    step: 'give your two functions types of your own',
+    file: 'docs/reference/keyed-state.md',
+    from: "import type { KeyedLoadSaveOptions } from 'shoal/keyed'",
+    to: `type Stored<State> = { state: State; version: number }
+      type KeyedLoadSaveOptions<State> = {
+        load(id: string): Promise<Stored<State> | undefined>
+        save(id: string, next: Stored<State>, previous: Stored<State> | undefined): Promise<number | null>
+      }`,
+  },
+]
 
 /** The examples and the globals of the guides import these entry points by relative paths into `src`. */
 const ENTRY_POINTS = {
