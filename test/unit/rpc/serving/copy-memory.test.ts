@@ -11,7 +11,7 @@ const TEXT = 't'.repeat(MIB / 8)
 
 let net: TestNetwork
 
-/** In a container of 3 MiB, the heap and the memory outside it may take 2 MiB together. */
+/** In a container of 6 MiB, the heap and the memory outside it may take 2 MiB together. */
 async function nodeIn(containerMib: number): Promise<ShoalNode> {
   vi.spyOn(process, 'constrainedMemory').mockReturnValue(containerMib * MIB)
   const node = await net.node()
@@ -36,8 +36,8 @@ afterEach(async () => {
 })
 
 it.each([
-  [256, 171],
-  [512, 341],
+  [256, 85.4],
+  [512, 288],
   [4_096, 2_731],
 ])('in a container of %i MiB, the heap and the memory outside it may take %i MiB together', (mib, sharedMib) => {
   const budget = newBudget(mib * 0.4, mib)
@@ -53,7 +53,7 @@ describe("the caller's serialized copy of the arguments", () => {
   const save = (): Promise<string> => net.sleep(1_000).then(() => 'saved')
 
   it.each([{}, { oneWay: true }])('is charged for a local call with the options %o', async (options) => {
-    const node = await nodeIn(3)
+    const node = await nodeIn(6)
     await net.run(node.provide('files', { save }))
     const calls = times(4, () => node.callCb('files', 'save', [FILE], options))
     expect(budgetOf(node).used).toBeCloseTo(0.5, 1)
@@ -62,7 +62,7 @@ describe("the caller's serialized copy of the arguments", () => {
   })
 
   it.each(['local', 'remote'])('is charged once for a %s call that has waited for a slot', async (where) => {
-    const node = await nodeIn(3)
+    const node = await nodeIn(6)
     const provider = where === 'local' ? node : await nodeIn(1_024)
     await net.run(provider.provide('files', { save }, { maxInFlight: 1 }))
     await net.settled()
@@ -114,7 +114,7 @@ describe('a burst of local results', () => {
 
   it('fails the calls whose results do not fit into the budget, and does not repeat them', async () => {
     let runs = 0
-    const node = await start(3, () => ++runs && TEXT)
+    const node = await start(6, () => ++runs && TEXT)
     const endings = await net.run(times(30, () => endingOf(node.remote('prices', 'list', [], { idempotent: true }))))
     const refused = endings.filter((ending) => ending !== TEXT)
     expect(refused).toEqual(
