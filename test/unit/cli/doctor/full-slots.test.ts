@@ -170,6 +170,8 @@ describe('a method whose slots are all taken', () => {
     async function* file() {
       yield 'a chunk'
     }
+    // A stream ends once its handle has been garbage-collected, so the test keeps the handles to its end.
+    const feeds = Array.from({ length: 3 }, () => builds.logs(0))
     await warmUp(net, () => builds.run(20))
     if (kind === 'long polls') start(3, () => builds.run('long-poll'))
     else if (kind === 'uploads') start(3, () => builds.run(HOUR, file()))
@@ -177,10 +179,11 @@ describe('a method whose slots are all taken', () => {
       await warmUp(net, async () => {
         for await (const _line of builds.logs(0)) break
       })
-      start(3, () => builds.logs(0).next())
+      for (const feed of feeds) feed.next().catch(ignore)
     }
     await net.advance(15_000)
     expect(await check()).toEqual(lines('^note'))
+    for (const feed of feeds) await net.run(feed.return())
   })
 
   it('is stuck if its streams send no first item', async () => {
