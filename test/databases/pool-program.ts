@@ -18,7 +18,7 @@ export type Closing = 'never' | 'after any error' | 'after a failed ROLLBACK'
 export interface PoolRequests {
   openPool(block: PoolBlock, closing: Closing): Promise<void>
   openStore(block: PoolBlock): Promise<void>
-  startRelay(block: PoolBlock, adapter: string, source: string): Promise<void>
+  startRelay(adapter: string, source: string): Promise<void>
   query(sql: string): Promise<void>
   transaction(statements: string[]): Promise<void>
   /** Appends an ID to the state of one key. */
@@ -58,11 +58,11 @@ serveRequests({
     lots = keyedState<string[]>(node, Lots, { store: (await run(block)).result })
   },
 
-  async startRelay(block, adapter, source) {
+  async startRelay(adapter, source) {
     await node.subscribe('orders.placed', ({ orderId }: { orderId: string }) => void handled.push(orderId), {
       group: 'mailer',
     })
-    await loadRelay(source)(node, new Function('pool', `return ${adapter}`)((await run(block)).created))
+    await loadRelay(source)(node, new Function('pool', `return ${adapter}`)(pool))
   },
 
   query: async (sql) => void (await pool.query(sql)),

@@ -117,9 +117,8 @@ export async function expectToSurvive(subject: Subject, failure: string): Promis
     await program.request('openStore', { code: STORE, isShared })
   }
   if (subject === 'the outbox relay') {
-    const isShared = !asksForSeparatePool('outbox', '## The relay')
     const [adapter = ''] = recipeText('outbox', '{ query: async').split('`')
-    await program.request('startRelay', { code: STORE, isShared }, adapter, relaySource())
+    await program.request('startRelay', adapter, relaySource())
   }
 
   const writes = {
