@@ -146,8 +146,7 @@ function groupsOf(
       const others = instances.flatMap(({ node, status }) =>
         status === 'lost' ? { node, status, mark: 'bad' as const } : [],
       )
-      const [lastError, isErrorOld] = [problems.lastError(id, now, vertices), problems.isErrorOld(id, now, vertices)]
-      return { name, others, lastError, isErrorOld, restarts: restarts.join('; ') || undefined }
+      return { name, others, ...problems.errorOf(id, now, vertices), restarts: restarts.join('; ') || undefined }
     })
 }
 
@@ -275,8 +274,7 @@ function servicesOf(state: ClusterState, { vertices }: ServiceMapView): ServiceV
       running: running.sort(byName),
       versions: [...new Set((own.length > 0 ? own : lost).flatMap(({ version }) => version ?? []))],
       mark: isFailing ? 'bad' : isDown || hasProblems || verdict !== 'healthy' || restarted.length > 0 ? 'odd' : 'good',
-      lastError: problems.lastError(name, now, vertices),
-      isErrorOld: problems.isErrorOld(name, now, vertices),
+      ...problems.errorOf(name, now, vertices),
       restarts: restarted.map(({ node }) => `${node}: ${restarts.get(node)}`).join('; ') || undefined,
     }
   })

@@ -11,6 +11,7 @@ import { RECENT_MS } from '../../node/diagnostics/retention.js'
 import { methodNamedIn, nameSubscriber } from '../doctor/subscriber-names.js'
 import type { MapVertex } from '../service-map/service-map-view.js'
 import { formatDuration, pluralize } from '../text.js'
+import type { ServiceView } from './page-view.js'
 
 const ENTRIES_MAX = 500
 const MEMBERS_MAX = 10_000
@@ -82,14 +83,11 @@ export class RecentProblems {
     return possible.find(({ method, rank }) => method === first.name && now - rank < CURRENT_MS) ?? possible[0]
   }
 
-  lastError(subject: string, now: number, vertices: readonly MapVertex[] = []): string | undefined {
+  errorOf(subject: string, now: number, vertices: readonly MapVertex[] = []): Partial<ServiceView> {
     const error = this.#latest(subject, now, vertices)
-    return error && `last error ${formatDuration(now - error.at)} ago, ${error.text}`
-  }
-
-  isErrorOld(subject: string, now: number, vertices: readonly MapVertex[]): boolean | undefined {
-    const error = this.#latest(subject, now, vertices)
-    return error && now - error.at >= CURRENT_MS
+    if (error === undefined) return {}
+    const ageMs = now - error.at
+    return { lastError: `last error ${formatDuration(ageMs)} ago, ${error.text}`, isErrorOld: ageMs >= CURRENT_MS }
   }
 
   /** Describes the crashes that were followed by a new process under the same name. */

@@ -50,7 +50,7 @@ describe('the last error of a service whose verdict names the method get', () =>
       problems.handleReport({ ...EMPTY_REPORT, lastErrors: { served, made: [] } }, at)
     }
     const methods = ['get', 'getAll'].map((name) => ({ name, stats: null, unfinished: null, isCause: true }))
-    return problems.lastError('users', 10, [vertexOf('service:users', { verdict: 'cause', methods })])
+    return problems.errorOf('users', 10, [vertexOf('service:users', { verdict: 'cause', methods })]).lastError
   }
 
   it('is the error of that method, even if other errors are newer', () => {

@@ -78,11 +78,11 @@ it("keeps a service's failure as its last error when a user then sends invalid i
   const reportOf = (...made: object[]) => ({ ...EMPTY_REPORT, lastErrors: { served: [], made } }) as NodeReport
   const problems = new RecentProblems()
   problems.handleReport(reportOf(errorOf('INVALID_ARGUMENT', 0), errorOf('UNAVAILABLE', 5_000)), 0)
-  expect(problems.lastError('users', 0)).toContain('UNAVAILABLE')
+  expect(problems.errorOf('users', 0).lastError).toContain('UNAVAILABLE')
   problems.handleReport(reportOf(errorOf('INVALID_ARGUMENT', 0)), 1_000)
-  expect(problems.lastError('users', 1_000)).toContain('UNAVAILABLE')
+  expect(problems.errorOf('users', 1_000).lastError).toContain('UNAVAILABLE')
   problems.handleReport(reportOf(errorOf('INVALID_ARGUMENT', 0)), 60_000)
-  expect(problems.lastError('users', 60_000)).toContain('INVALID_ARGUMENT')
+  expect(problems.errorOf('users', 60_000).lastError).toContain('INVALID_ARGUMENT')
 })
 
 it('marks an error as old once the map no longer covers it', () => {
@@ -100,7 +100,7 @@ it('names a subscriber that timed out by its pattern, in the last error of its g
   const served = [{ service: 'shoal.events', node: 'mail-1', message, code: 'DEADLINE_EXCEEDED', agoMs: 0 }]
   const groups = [{ group: 'mail', members: 1, events: ['order.*'] }]
   problems.handleReport({ ...EMPTY_REPORT, lastErrors: { served, made: [] }, groups } as unknown as NodeReport, 0)
-  expect(problems.lastError('group:mail', 0)).toBe(
+  expect(problems.errorOf('group:mail', 0).lastError).toBe(
     "last error 0s ago, DEADLINE_EXCEEDED: a subscriber of 'order.*' did not answer before its deadline",
   )
 })
@@ -110,7 +110,7 @@ it('does not mistake a method of shoal.events for a subscriber', () => {
   const message = 'shoal.events.releaseTurn did not answer before its deadline'
   const served = [{ service: 'shoal.events', node: 'mail-1', message, code: 'DEADLINE_EXCEEDED', agoMs: 0 }]
   problems.handleReport({ ...EMPTY_REPORT, lastErrors: { served, made: [] } }, 0)
-  expect(problems.lastError('shoal.events', 0)).toContain(message)
+  expect(problems.errorOf('shoal.events', 0).lastError).toContain(message)
 })
 
 it('highlights a death for 15 minutes, and a service without instances for longer', () => {
