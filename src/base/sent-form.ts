@@ -2,7 +2,9 @@
  * Runs a schema on a result that no provider has validated. Such a result often differs from its schema only until it
  * is written as JSON, as a `Date` for a string does. A database also gives `null` for an optional field.
  */
+
 import { isDate, isMap, isSet } from 'node:util/types'
+import { recordOf } from './index-keys.js'
 import { runSchemaSync, type Schema } from './run-schema.js'
 import { dataOf } from './to-json.js'
 
@@ -52,5 +54,5 @@ function mapParts(value: unknown, map: (part: unknown, name: string) => unknown)
   if (Array.isArray(value)) return value.map((item, at) => map(item, String(at)))
   if (typeof value !== 'object' || value === null) return value
   if (isMap(value) || isSet(value) || isDate(value) || ArrayBuffer.isView(value)) return value
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, map(part, name)]))
+  return recordOf(Object.entries(value).map(([name, part]) => [name, map(part, name)]))
 }

@@ -3,8 +3,10 @@
  * is JSON, like Socket.IO's own packets, so remote clients receive the same values as local clients. Binary data,
  * dates, bigints and `undefined` are encoded as strings that begin with a NUL character and a type letter.
  */
+
 import { isAnyArrayBuffer, isDate } from 'node:util/types'
 import { ShoalError } from '../base/errors.js'
+import { copyOf } from '../base/index-keys.js'
 import { unpooled } from '../base/owned-bytes.js'
 
 const KINDS = ['emit', 'join', 'leave', 'disconnect', 'fetch', 'serverEmit'] as const
@@ -73,7 +75,7 @@ function withTags(value: unknown, ancestors: object[], isConverted = false): unk
   ancestors.push(value)
   const copy = Array.isArray(value)
     ? value.map((item) => withTags(item, ancestors))
-    : fieldsWithTags({ ...value }, ancestors)
+    : fieldsWithTags(copyOf(value), ancestors)
   ancestors.pop()
   return copy
 }

@@ -2,7 +2,9 @@
  * Copies the binary data of an item of a local stream. The producer runs ahead of the reader, so it may refill a buffer
  * before the reader has seen the item. A remote stream is not affected, because it encodes each item at once.
  */
+
 import { isArrayBuffer, isDataView, isMap, isSet } from 'node:util/types'
+import { copyOf } from '../../base/index-keys.js'
 
 /** Limits the recursion. No deeper value can be sent to another node. */
 const DEPTH_MAX = 64
@@ -39,7 +41,8 @@ export class BinaryCopy {
     if (prototype === null || Object.getPrototypeOf(prototype) === null) {
       const values = this.#tryCopyList(Object.values(value), depth)
       if (values === undefined) return value
-      const copy = { ...value, ...Object.fromEntries(Object.keys(value).map((key, at) => [key, values[at]])) }
+      const copy = copyOf(value)
+      for (const [at, key] of Object.keys(copy).entries()) copy[key] = values[at]
       return Object.setPrototypeOf(copy, prototype)
     }
     if (!isMap(value) && !isSet(value)) return value
