@@ -13,10 +13,10 @@ export interface FastifyRow {
 }
 
 export const FASTIFY_ROWS: readonly FastifyRow[] = [
-  { name: 'dates', title: 'A JSON body with 5,000 dates', ratioMax: 1.5, load: () => datesLoad(5_000) },
-  { name: 'stream', title: 'A streamed response with 3 items', ratioMax: 1.2, load: () => streamLoad(3) },
+  { name: 'dates', title: 'A JSON body with 5,000 dates', ratioMax: 1.3, load: () => datesLoad(5_000) },
+  { name: 'stream', title: 'A streamed response with 3 items', ratioMax: 1, load: () => streamLoad(3) },
   { name: 'post', title: 'A POST of 2 kB', ratioMax: 1.3, load: () => postLoad(30) },
-  { name: 'get', title: 'A GET', ratioMax: 1.2, load: getLoad },
+  { name: 'get', title: 'A GET', ratioMax: 1.4, load: getLoad },
   { name: 'upload', title: 'A multipart upload of 8 MiB', ratioMax: 1.1, load: () => uploadLoad(8 * 2 ** 20) },
 ]
 

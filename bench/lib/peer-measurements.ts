@@ -78,6 +78,7 @@ type ColumnName =
   | 'bulk'
   | 'quiet'
   | 'besideBulk'
+  | 'upload'
   | 'download'
   | 'downloadBeside'
 
@@ -95,6 +96,7 @@ export const COLUMNS: Readonly<Record<ColumnName, Column>> = {
   quiet: latency('small call when quiet', 'p50'),
   besideBulk: latency('small call beside 16 MiB', 'p50'),
   download: rate('download', 'MiB/s'),
+  upload: rate('upload', 'MiB/s'),
   downloadBeside: rate('download beside calls', 'MiB/s'),
 }
 
@@ -181,7 +183,7 @@ export const CALL_PARTS: Readonly<Record<CallPartName, CallPart>> = {
     seconds: 130,
     measurements: [
       ...stream('download', COLUMNS.download, COLUMNS.downloadBeside),
-      ...stream('upload', rate('upload', 'MiB/s'), rate('upload beside calls', 'MiB/s')),
+      ...stream('upload', COLUMNS.upload, rate('upload beside calls', 'MiB/s')),
       ...stream('objects', rate('objects'), rate('objects beside calls')),
     ],
   },

@@ -68,6 +68,8 @@ export const RATIOS: readonly Ratio[] = [
   againstPeer('large', COLUMNS.bulk, 'raw TCP'),
   againstItself('large', COLUMNS.besideBulk, COLUMNS.quiet, { atMost: 7 }),
   againstItself('streams', COLUMNS.downloadBeside, COLUMNS.download, { atLeast: 0.5 }),
+  // Both processes share one core, so this means at most 1.3 times the CPU time.
+  againstPeer('streams', COLUMNS.upload, 'HTTP', { atLeast: 0.77 }),
   againstPeer('fan-out', COLUMNS.throughput, 'raw TCP'),
 ]
 

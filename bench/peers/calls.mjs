@@ -25,6 +25,8 @@ const PAYLOADS = {
   pacedOrder: newOrders,
   small: () => [{ id: 1, name: 'alice', tags: ['a', 'b'], n: 3.14 }],
   rows: () => [Array.from({ length: 50 }, (_, i) => newRow(i))],
+  /** About 1 kB in JSON. */
+  localRows: () => [Array.from({ length: 7 }, (_, i) => newRow(i))],
   string: () => [{ text: 'x'.repeat(65_536) }],
   /** 16 MiB minus room for an envelope. */
   bulk: () => [Buffer.alloc(16_777_216 - 4_096, 7)],
@@ -45,7 +47,7 @@ function newRow(i) {
 
 /**
  * The optional `connectLocal` resolves to a function that calls the program's own service. The `local` measurement
- * times each such call, and `localRate` only counts them. `besideBulk` times small calls while the same connection
+ * times each such call, and `localRate` and `localRows` only count them. `besideBulk` times small calls while the same connection
  * carries large values. `streams.mjs` describes `streams`. A peer that only moves bytes sets `isRaw`.
  * `format` names the representation of orders, as `harness/orders.mjs` describes. `usage` returns further counters for
  * the report of the command `cpu`.
@@ -89,10 +91,10 @@ export function runCallPeer({ serve, connect, connectLocal, streams, usage, isRa
     calls: async ({ what, inFlight, perSecond, ms, warmupMs, count = Infinity }) => {
       if (perSecond > 0) return { event: 'figures', ...(await runPaced(call, await payloadsOf(what), perSecond, ms)) }
       const local = what.startsWith('local')
-      const values = await payloadsOf(local || what === 'besideBulk' ? 'small' : what)
+      const values = await payloadsOf(['local', 'localRate', 'besideBulk'].includes(what) ? 'small' : what)
       if (what === UNIQUE_KIND) return { event: 'figures', ...(await runUnique(inFlight, ms, count)) }
       const loop = { call: local ? await connectLocal() : call, values, burst: local ? LOCAL_BURST : Infinity }
-      const isTimed = inFlight === 1 && what !== 'localRate'
+      const isTimed = inFlight === 1 && (!local || what === 'local')
       const run = isTimed ? runSequential : (counted) => runParallel(counted, inFlight, count)
       const [bulk] = what === 'besideBulk' ? await payloadsOf('bulk') : []
       const stop = bulk === undefined ? () => {} : repeat(() => callOnce(call, bulk))

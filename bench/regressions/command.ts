@@ -13,7 +13,7 @@ import { pinnableCore, pinnedTo } from '../lib/pinning.js'
 import { type Build, buildCommit, buildWorkingTree } from './build.js'
 import type { Measurement, Side } from './measurements.js'
 import { parseRegressionOptions, REGRESSIONS_HELP, type RegressionOptions } from './options.js'
-import { type Ratios, type Round, ratiosOf, renderRatios } from './ratios.js'
+import { missedTargets, type Ratios, type Round, ratiosOf, renderRatios } from './ratios.js'
 
 type SideName = keyof Round
 type Sides = Record<SideName, Side>
@@ -30,7 +30,7 @@ const ORDERS: readonly (readonly SideName[])[] = [
 /** V8 optimizes each process a little differently. More rounds only average that out if they use other processes. */
 const ROUNDS_PER_START = 24
 
-/** Resolves with the output and the exit code, which is 1 if a measurement failed. Throws a usage error. */
+/** Resolves with the output and the exit code, which is 1 after a failure or a missed target. Throws a usage error. */
 export async function runRegressions(
   args: readonly string[],
   owner: ProcessOwner,
@@ -57,6 +57,7 @@ export async function runRegressions(
       failures.push(`${measurement.name} failed: ${error instanceof Error ? error.message : String(error)}`)
     }
   }
+  if (options.check) failures.push(...missedTargets(results))
   const code = failures.length > 0 ? 1 : 0
   const { node } = process.versions
   if (options.json)

@@ -86,6 +86,7 @@ export const MEASUREMENTS: readonly Measurement[] = [
   calls('keyed', { what: 'small', program: 'keyed.mjs', turnCalls: 6_000, warmupTurns: 8 }),
   calls('narrow-rows', { what: 'rows', turnCalls: 600, warmupTurns: 10 }),
   ...inBothBuilds(calls('local', { what: 'localRate', inFlight: 1, turnCalls: 40_000, warmupTurns: 5 })),
+  calls('local-rows', { what: 'localRows', inFlight: 1, turnCalls: 6_000, warmupTurns: 5 }),
   ...inBothBuilds(calls('event', { what: 'small', program: 'events.mjs', turnCalls: 3_000, warmupTurns: 10 })),
   calls('short-stream', { what: 'small', program: 'short-streams.mjs', turnCalls: 1_500, warmupTurns: 10 }),
   calls('local-stream', {

@@ -2,6 +2,7 @@
 import { parseArgs } from 'node:util'
 import { LATEST_RELEASE, nameOf } from '../../harness/releases.js'
 import { DOCUMENTS, MEASUREMENTS, type Measurement } from './measurements.js'
+import { TARGETS_AGAINST } from './ratios.js'
 
 export interface RegressionOptions {
   /** A released version or a commit. */
@@ -10,6 +11,7 @@ export interface RegressionOptions {
   readonly rounds: number
   readonly isPinned: boolean
   readonly quick: boolean
+  readonly check: boolean
   readonly json: boolean
   readonly help: boolean
 }
@@ -26,6 +28,7 @@ Options:
   --rounds N         the number of rounds (default ${ROUNDS.usual}; at least ${ROUNDS.least})
   --unpinned         use all cores; by default, all processes share one core
   --quick            only check that the measurements run, with ${ROUNDS.quick} rounds and no warm-up
+  --check            exit with 1 if a ratio to ${TARGETS_AGAINST} misses its target
   --json             print the result as JSON
 
 Measurements:
@@ -41,17 +44,20 @@ export function parseRegressionOptions(args: readonly string[]): RegressionOptio
       rounds: { type: 'string' },
       unpinned: { type: 'boolean', default: false },
       quick: { type: 'boolean', default: false },
+      check: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
   })
-  const { against, only, unpinned, quick, json, help } = values
+  const { against, only, unpinned, quick, check, json, help } = values
+  if (check && (quick || nameOf(against) !== TARGETS_AGAINST))
+    throw new Error(`--check has targets only against ${TARGETS_AGAINST}, and not with --quick`)
   const least = quick ? 1 : ROUNDS.least
   const rounds = Number(values.rounds ?? (quick ? ROUNDS.quick : ROUNDS.usual))
   if (!Number.isInteger(rounds) || rounds < least)
     throw new Error(`--rounds ${values.rounds} must be an integer of at least ${least}`)
   const measurements = only === undefined ? MEASUREMENTS : [...new Set(only.split(',').flatMap(measurementsNamed))]
-  return { against: nameOf(against), measurements, rounds, isPinned: !unpinned, quick, json, help }
+  return { against: nameOf(against), measurements, rounds, isPinned: !unpinned, quick, check, json, help }
 }
 
 function measurementsNamed(text: string): readonly Measurement[] {

@@ -27,6 +27,17 @@ interface Range {
 /** The spread leaves out the control's worst rounds, because one disturbed round would otherwise hide any slowdown. */
 const SPREAD_QUANTILE = 0.75
 
+export const TARGETS_AGAINST = '2.0.0'
+/** The highest ratio to that release, by the name of the measurement. */
+const TARGETS: Readonly<Record<string, number>> = { production: 0.95, local: 0.5, 'local-rows': 0.5 }
+
+/** Describes each measurement whose median ratio is above its target. */
+export function missedTargets(all: readonly Ratios[]): string[] {
+  return all
+    .filter(({ name, ratio }) => ratio.median > (TARGETS[name] ?? Number.POSITIVE_INFINITY))
+    .map(({ name, ratio }) => `${name}: the ratio is ${ratio.median.toFixed(2)} (target: at most ${TARGETS[name]})`)
+}
+
 export function ratiosOf(name: string, rounds: readonly Round[]): Ratios {
   const rangeOf = (read: (round: Round) => number): Range => {
     const { median, min, max } = summarize(rounds.map(read))

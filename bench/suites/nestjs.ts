@@ -14,7 +14,7 @@ const WARM_UP_REQUESTS = 50_000
 /** Limits the warm-up on a slow machine. */
 const WARM_UP_ROUNDS_MAX = 15
 /** The target for the CPU time of a request, as a multiple of that over Nest's TCP transport. */
-const CPU_RATIO_MAX = 1.2
+const CPU_RATIO_MAX = 1
 const TURN_MS = 500
 const LOADS = [
   { name: 'one at a time', inFlight: 1 },

@@ -12,8 +12,7 @@ it('--requests selects rows by name, and refuses an unknown name', () => {
 it('a row misses its target only if its median ratio is above the target', () => {
   const ratios = new Map(FASTIFY_ROWS.map((row) => [row, [0.5, 1.3, 9]]))
   expect(missedTargets(ratios)).toEqual([
-    'A streamed response with 3 items: the ratio to Fastify is 1.30 (target: at most 1.2)',
-    'A GET: the ratio to Fastify is 1.30 (target: at most 1.2)',
+    'A streamed response with 3 items: the ratio to Fastify is 1.30 (target: at most 1)',
     'A multipart upload of 8 MiB: the ratio to Fastify is 1.30 (target: at most 1.1)',
   ])
 })

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { ProcessOwner } from '../../harness/process.js'
 import { runRegressions } from '../regressions/command.js'
-import { ratiosOf } from '../regressions/ratios.js'
+import { missedTargets, ratiosOf } from '../regressions/ratios.js'
 
 /** The machine's speed differs between the rounds, and one turn of the control is disturbed. */
 function roundsWith(ratio: number) {
@@ -26,7 +26,13 @@ it.each([
   })
 })
 
+it('names the measurements that miss their target', () => {
+  const all = ['production', 'local', 'event'].map((name) => ratiosOf(name, roundsWith(0.9)))
+  expect(missedTargets(all)).toEqual(['local: the ratio is 0.90 (target: at most 0.5)'])
+})
+
 it.each([
+  ['--check --quick', /--check has targets only against 2.0.0/],
   ['--against no-such-commit', /no version or commit 'no-such-commit'.*git fetch --unshallow/],
   ['--only minimal,rows', /--only 'rows' must be one of production, production-commonjs, minimal/],
   ['--rounds 19', /--rounds 19 must be an integer of at least 20/],
