@@ -5,6 +5,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
+import 'zod/compile'
 import { invalidOrders, newOrders } from '../../harness/orders.mjs'
 import { newDocuments, UNIQUE_KIND } from './documents.mjs'
 import { newHeaders } from './production.mjs'
