@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { build as bundle, type Plugin } from 'esbuild'
+import type { VitestPluginContext } from 'vitest/node'
 
 /**
  * Loads `./script.js?bundle` as the text of a browser script with all its imports. The page of `shoal ui` inlines that
@@ -9,6 +10,10 @@ import { build as bundle, type Plugin } from 'esbuild'
  */
 export const browserScript = {
   name: 'browser-script',
+  /** Vitest's cache would miss a change in a file that the script imports. */
+  configureVitest({ defineCacheKeyGenerator }: VitestPluginContext): void {
+    defineCacheKeyGenerator(({ id }) => (id.endsWith('?bundle') ? false : undefined))
+  },
   async load(path: string): Promise<string | undefined> {
     if (!path.endsWith('?bundle')) return undefined
     const entryPoints = [path.replace(/\?bundle$/, '')]
