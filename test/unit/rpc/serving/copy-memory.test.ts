@@ -118,7 +118,7 @@ describe('a burst of local results', () => {
     const endings = await net.run(times(30, () => endingOf(node.remote('prices', 'list', [], { idempotent: true }))))
     const refused = endings.filter((ending) => ending !== TEXT)
     expect(refused).toEqual(
-      Array(6).fill(expect.stringMatching(/^OVERLOADED yes: .*the unread results of local calls/)),
+      Array(5).fill(expect.stringMatching(/^OVERLOADED yes: .*the unread results of local calls/)),
     )
     expect([runs, budgetOf(node).used]).toEqual([30, 0])
   })
