@@ -290,6 +290,18 @@ describe.skipIf(Browser.isMissing())('the service map with fixture data, in Chro
     expect(await texts('#failed dd, #p99 dd')).toEqual(['100%', 'calls to stock', '1 s', 'calls to stock'])
   })
 
+  it('shows every card of a small map without scrolling', async () => {
+    await resize(1_280)
+    const services = Array.from({ length: 7 }, (_, at) => `service:stock-${at}`)
+    await show(
+      mapOf(
+        [WEB, ...services].map((id) => vertexOf(id)),
+        services.map((id) => edgeOf(WEB, id)),
+      ),
+    )
+    expect(await all('#viewport', 'each.scrollHeight - each.clientHeight')).toEqual([0])
+  })
+
   it('shows an idle service without a running instance as down', async () => {
     const rest = pageOf({ instances: [instanceAt('a', 'cart', 'stopped')] })
     await show(rest.map, rest.services)

@@ -70,7 +70,9 @@ it('remembers the last error and the restarts for 15 minutes, and ignores the re
     { mark: 'odd', lastError: 'last error 14m ago, REMOTE: why', restarts: 'api-1: 2 restarts, last 14m ago' },
   ])
   expect(after(14).nodes).toMatchObject([{ mark: 'odd', troubles: ['2 restarts, last 14m ago'] }])
-  expect(after(15).services).toMatchObject([{ mark: 'good', lastError: undefined, restarts: undefined }])
+  expect(after(15).services.map(({ mark, lastError, restarts }) => [mark, lastError, restarts])).toEqual([
+    ['good', undefined, undefined],
+  ])
 })
 
 it("keeps a service's failure as its last error when a user then sends invalid input", () => {

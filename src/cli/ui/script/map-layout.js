@@ -36,7 +36,7 @@ const ALIGNMENTS = [{ align: 'UL' }, { align: 'DL' }, { align: 'UR' }, { align: 
 /** The shape of the space that a laptop screen has for the map. */
 const ASPECT_RATIO = 2.3
 /** Below this scale the text would be too small, so the map scrolls instead. */
-const SCALE_MIN = 0.75
+export const SCALE_MIN = 0.75
 const SCALE_MAX = 1.25
 const STRETCH_MAX = 1.6
 /** The positions that a label may have, as fractions of the length of its edge, with the preferred position first. */

@@ -17,7 +17,7 @@ import {
   memoryWarningOf,
   summaryOf,
 } from './map-labels.js'
-import { curveOf, FULL_VERTICES_MAX, fitted, freeBoxOn, layOut } from './map-layout.js'
+import { curveOf, FULL_VERTICES_MAX, fitted, freeBoxOn, layOut, SCALE_MIN } from './map-layout.js'
 import { withIdleParts } from './map-memory.js'
 
 /** @type {Readonly<Record<string, readonly [x: number, y: number]>>} */
@@ -64,7 +64,8 @@ function draw() {
   if (shown === undefined) return
   const { view, graph, layout } = shown
   byId('map').classList.toggle('empty', graph.vertices.length === 0)
-  byId('map').classList.toggle('small', graph.vertices.length <= SMALL_MAP_VERTICES && selected === undefined)
+  const isSmall = graph.vertices.length <= SMALL_MAP_VERTICES && selected === undefined
+  byId('map').classList.toggle('small', isSmall)
   const findings = findingItems(view)
   drawList('findings', findings.slice(0, FINDINGS_MAX))
   const subjects = findings.slice(0, FINDINGS_MAX).map(({ key }) => key)
@@ -76,6 +77,7 @@ function draw() {
   setText(byId('map-gaps'), gapsOf(view.map))
   drawDetails(graph.vertices.find(({ id }) => id === selected))
   const viewport = byId('viewport')
+  viewport.style.minHeight = isSmall ? `${Math.ceil(layout.size.height * SCALE_MIN) + 3}px` : ''
   // The margin keeps rounding errors from adding scroll bars.
   const placed = fitted(layout, { width: viewport.offsetWidth - 2, height: viewport.offsetHeight - 2 })
   for (const [name, pixels] of Object.entries(placed.size)) viewport.style.setProperty(`--${name}`, `${pixels}px`)

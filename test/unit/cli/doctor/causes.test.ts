@@ -234,3 +234,24 @@ it('doctor prints the causes of the service map in its order, and explains a tim
     /^the probable cause is 'users.get'/,
   )
 })
+
+it('doctor explains a timeout by the callee that its message names, and not by a more serious cause', async () => {
+  await using net = createTestNetwork()
+  const [back, web] = [await net.node({ name: 'back' }), await net.node({ name: 'web' })]
+  await back.provide('search', { find: () => net.sleep(700) }, { loadShedding: false })
+  await back.provide('payments', { charge: () => Promise.reject(new Error('declined')) })
+  const calling = (service: string, name: string) => () => web.callCb(service, name, [])
+  await web.provide('shop', { page: calling('search', 'find'), buy: calling('payments', 'charge') })
+  await net.settled()
+  const call = (index: number) => () =>
+    Promise.allSettled([
+      back.callCb('shop', 'page', [], { timeout: index % 5 ? 3_000 : 500 }),
+      back.callCb('shop', 'buy', []),
+    ])
+  for (let index = 0; index < 60; index++) net.sleep(100 * index).then(call(index), ignore)
+  await net.advance(2_000)
+  const probes = await net.run(Promise.all([back, web].map((node) => probe(net, web, node))))
+  const instances = ['search', 'payments', 'shop'].flatMap((service) => web.getInstances(service))
+  const timeouts = diagnose(probes, 'test', instances).find(({ text }) => /calls of 'shop'.*search\.find/.test(text))
+  expect(timeouts?.text).toMatch(/^the probable cause is 'search.find'/)
+})
