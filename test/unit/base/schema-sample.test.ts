@@ -117,16 +117,30 @@ it.each([
   expect(reads).toBeLessThan(COUNT / 4)
 })
 
-it('a refinement that counts the issues of another schema gets all of them, also after 1,000 failed checks', async () => {
-  const password = z4.string().min(8).regex(/[A-Z]/).regex(/\d/)
-  await check(password, 'Abcdefgh1') // Another method uses this schema.
-  const imported = z4.array(z4.string().refine((text) => (password.safeParse(text).error?.issues.length ?? 0) <= 1))
-  const { paths } = await check(
-    imported,
-    listOf((id) => (id === 9_001 ? 'a' : 'abcdefgh1')),
-  )
-  expect(paths).toEqual(['9001'])
-})
+it.each<[string, (isStrong: (text: string) => boolean) => z4.ZodType]>([
+  ['a refinement', (isStrong) => z4.string().refine(isStrong)],
+  ['a string format', (isStrong) => z4.stringFormat('password', isStrong)],
+  [
+    'overwrite',
+    (isStrong) =>
+      z4
+        .string()
+        .overwrite((text) => (isStrong(text) ? text : ''))
+        .min(1),
+  ],
+])(
+  '%s that counts the issues of another schema gets all of them, also after 1,000 failed checks',
+  async (_, itemOf) => {
+    const password = z4.string().min(8).regex(/[A-Z]/).regex(/\d/)
+    await check(password, 'Abcdefgh1') // Another method uses this schema.
+    const imported = z4.array(itemOf((text) => (password.safeParse(text).error?.issues.length ?? 0) <= 1))
+    const { paths } = await check(
+      imported,
+      listOf((id) => (id === 9_001 ? 'a' : 'abcdefgh1')),
+    )
+    expect(paths).toEqual(['9001'])
+  },
+)
 
 describe.each(ZODS)('with %s, stopping early', (_name, z) => {
   const code = z.string().min(2).regex(/^\d/)

@@ -211,6 +211,7 @@ describe('the arguments', () => {
     'client-undefined',
     'undefined-pay',
     'null:pay',
+    'pay-null',
     ':pay',
     7,
   ])('must not have the ID %o', async (id) => {

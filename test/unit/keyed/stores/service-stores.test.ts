@@ -253,3 +253,15 @@ it("a store's connection closes with its last node, after the stop hooks, even b
   for (const { node } of instances) await net.run(node.close())
   expect(log).toEqual(['stopped', 'stopped', 'closed'])
 })
+
+it('compares a store that was opened through a proxy of the node, beside one that was not', async () => {
+  const { net, prepare } = setUp()
+  const shared = memoryStore()
+  const start = async (): Promise<string> => {
+    const { node, provide } = await prepare([shared])
+    const bound = (value: unknown): unknown => (typeof value === 'function' ? value.bind(node) : value)
+    keyedState(new Proxy(node, { get: (own, name) => bound(Reflect.get(own, name)) }), Carts, { store: memoryStore() })
+    return net.run(provide().then(() => 'running', String))
+  }
+  expect([await start(), await start()]).toEqual(['running', expect.stringMatching(OTHER_STORE)])
+})
