@@ -23,7 +23,8 @@ export const WORKLOADS: readonly NamedWorkload[] = [
     target: { PostgreSQL: 1, SQLite: 1 },
   },
 ]
-const WARM_UP: Workload = { keys: 1_000, updateEvery: 5 }
+/** With cached keys, only the stateless handler would warm up its queries. */
+const WARM_UP: Workload = { keys: 30_000, updateEvery: 5, usesKeysOnce: true }
 /** About 2 KB in JSON. */
 const DOCUMENT = {
   count: 0,
