@@ -152,6 +152,7 @@ describe('a nested call', () => {
   it.each<[string, number, Hop[], string, unknown]>([
     ['succeeds if it is recursive and small', 1, times(5, ['a', 0]), CURSOR, 4],
     ['fails if it is recursive and large', 1, times(3, ['a', 0]), PAGE, 'REMOTE'],
+    ['fails if it is recursive, and its own arguments would be too much', 0.45, times(3, ['a', 0]), PAGE, 'REMOTE'],
     ['succeeds if it is not recursive', 0.75, [...times(2, ['b', 1]), ['c', 0]], PAGE, 2],
     ['fails if the process is about to run out of memory', 1.5, [...times(2, ['b', 1]), ['c', 0]], PAGE, 'REMOTE'],
   ])('in an overdrawn budget %s', async (_, overdraftMib, hops, text, expected) => {
