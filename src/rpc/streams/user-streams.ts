@@ -469,9 +469,13 @@ function eachStream(root: unknown, visit: (stream: AsyncIterable<unknown>) => vo
 
 function addInner(value: object, found: Set<unknown>): void {
   const countMax = VALUES_MAX - found.size
-  if (countMax <= 0 || (Array.isArray(value) && typeof value[0] === 'number')) return
-  const inner: unknown[] = Array.isArray(value) ? value : Object.values(value)
-  for (let at = 0; at < inner.length && at < countMax; at++) if (typeof inner[at] === 'object') found.add(inner[at])
+  // Reading by index makes V8 deoptimize this function without end, because the arrays have different kinds of elements.
+  if (countMax <= 0 || (Array.isArray(value) && typeof value.at(0) === 'number')) return
+  let count = 0
+  for (const inner of Array.isArray(value) ? value : Object.values(value)) {
+    if (count++ === countMax) return
+    if (typeof inner === 'object') found.add(inner)
+  }
 }
 
 function isArrayOrPlainObject(value: unknown): value is object {
