@@ -24,7 +24,7 @@ export async function runBenchJobs(
   const results: (JobResult | undefined)[] = jobs.map(() => undefined)
   bench.atEnd(() => report(results))
   await runJobs(jobs, {
-    file: await bench.program('sim-worker'),
+    file: await bench.program('sim'),
     processes,
     owner: bench.owner,
     onStart: (job) => {

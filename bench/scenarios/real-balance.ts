@@ -15,7 +15,7 @@ const TABLE = `Real processes, 16 calls in flight, one of ${CALLEES} is blocked 
 
 export async function runRealBalance(bench: Bench): Promise<void> {
   const { owner, options } = bench
-  const cluster = new ProcessCluster({ file: await bench.program('worker'), owner, options })
+  const cluster = new ProcessCluster({ file: await bench.program('node'), owner, options })
   try {
     const add = async (...services: string[]) => (await cluster.add({ servicesOf: () => services })).worker
     const slow = await add('balance')

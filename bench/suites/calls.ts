@@ -29,7 +29,7 @@ const COLUMNS: readonly (readonly [column: string, percentile: number])[] = [
 
 async function runCallsSuite(bench: Bench): Promise<void> {
   const { options, owner, isOverBudget: isLate } = bench
-  const parts: ClusterParts = { file: await bench.program('worker'), owner, options }
+  const parts: ClusterParts = { file: await bench.program('node'), owner, options }
   const calls: CallsOptions = {
     rounds: options.repeats,
     failovers: repeatsOr(options, options.quick ? 1 : options.repeats),

@@ -48,7 +48,7 @@ export const convergenceSuite: Suite = {
 async function runConvergence(bench: Bench): Promise<void> {
   const { options, owner } = bench
   const { nodes, quick, seed, profile } = options
-  const parts: ClusterParts = { file: await bench.program('worker'), owner, options }
+  const parts: ClusterParts = { file: await bench.program('node'), owner, options }
   const random = seededRandom(seed)
   const propagation = new PropagationTimes(bench, `Time until processes know, ${nodes} processes, profile ${profile}`)
   const sink = sinkOf(bench, propagation)

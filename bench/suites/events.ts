@@ -46,7 +46,7 @@ export const eventsSuite: Suite = {
 async function runEvents(bench: Bench): Promise<void> {
   const { options, owner } = bench
   await bench.attempt('the comparison with NATS', () => compareEventCost(bench))
-  const cluster = new ProcessCluster({ file: await bench.program('worker'), owner, options })
+  const cluster = new ProcessCluster({ file: await bench.program('node'), owner, options })
   try {
     const { worker: publisher } = await cluster.add()
     const subscribers: Worker[] = []

@@ -6,13 +6,13 @@
  */
 
 import type { ManagedProcess } from '../../harness/process.js'
-import type { RoutesRequests } from '../gateway-routes-worker.js'
-import type { GatewayRequests } from '../gateway-worker.js'
 import { FASTIFY_ROWS, type FastifyRow } from '../lib/gateway-rows.js'
 import { getRequest, type HttpLoad, jsonRequest, sendLoad } from '../lib/http-load.js'
 import { type BenchOptions, pairsOf } from '../lib/options.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
+import type { GatewayRequests } from '../workers/gateway.js'
+import type { RoutesRequests } from '../workers/gateway-routes.js'
 
 const CONNECTIONS = 32
 const SMALL = { ending: '"loose"]}', connections: CONNECTIONS, requestsEach: 100 }
@@ -73,7 +73,7 @@ export function missedTargets(ratios: ReadonlyMap<FastifyRow, readonly number[]>
 
 /** Starts new processes for both servers, and adds the ratio of each round to `ratios`. */
 async function compareWithFastify(bench: Bench, rounds: number, ratios: Map<FastifyRow, number[]>): Promise<void> {
-  const file = await bench.program('gateway-routes-worker')
+  const file = await bench.program('gateway-routes')
   const fastify = bench.owner.fork<RoutesRequests>(file, { name: 'Fastify' })
   const gateway = bench.owner.fork<RoutesRequests>(file, { name: 'gateway' })
   try {
@@ -97,7 +97,7 @@ async function compareWithFastify(bench: Bench, rounds: number, ratios: Map<Fast
 }
 
 async function compareWithPlainHandler(bench: Bench, rounds: number): Promise<void> {
-  const file = await bench.program('gateway-worker')
+  const file = await bench.program('gateway')
   const provider = bench.owner.fork<GatewayRequests>(file, { name: 'provider' })
   const process = bench.owner.fork<GatewayRequests>(file, {
     name: 'gateway',

@@ -1,7 +1,7 @@
 /** The part of the `keyed` suite that measures how long a server needs for a backlog of due alarms, while it is called. */
 import { postgresStore } from '../../src/keyed/index.js'
-import type { StoreOptions, Workload } from '../keyed-worker.js'
 import type { Bench } from '../lib/suite.js'
+import type { StoreOptions, Workload } from '../workers/keyed.js'
 import type { Postgres } from './keyed-databases.js'
 import type { Pair } from './keyed-rounds.js'
 

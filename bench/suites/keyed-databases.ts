@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import pg from 'pg'
-import type { StoreKind } from '../keyed-worker.js'
 import type { Bench } from '../lib/suite.js'
+import type { StoreKind } from '../workers/keyed.js'
 
 export interface Database {
   readonly name: 'SQLite' | 'PostgreSQL'

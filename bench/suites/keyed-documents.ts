@@ -1,7 +1,7 @@
 /** The part of the `keyed` suite that compares each store with a stateless handler on the same table. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Handler, Workload } from '../keyed-worker.js'
 import type { Bench } from '../lib/suite.js'
+import type { Handler, Workload } from '../workers/keyed.js'
 import type { Database } from './keyed-databases.js'
 import { alternate, comparison, type Pair, planOf, withPairs } from './keyed-rounds.js'
 

@@ -1,7 +1,7 @@
 /** The part of the `keyed` suite that compares `updateOnce` and `emit` with the code that a user would write instead. */
 import { isDeepStrictEqual } from 'node:util'
-import type { DurableRequests, Payment } from '../durable-worker.js'
 import type { Bench } from '../lib/suite.js'
+import type { DurableRequests, Payment } from '../workers/durable.js'
 import type { Database } from './keyed-databases.js'
 import { alternate, comparison } from './keyed-rounds.js'
 
@@ -9,7 +9,7 @@ import { alternate, comparison } from './keyed-rounds.js'
 const KEY_COUNTS = [100, 10_000] as const
 
 export async function measureDurableUpdates(bench: Bench, database: Database): Promise<void> {
-  const file = await bench.program('durable-worker')
+  const file = await bench.program('durable')
   const server = bench.owner.fork<DurableRequests>(file, { name: 'server' })
   const caller = bench.owner.fork<DurableRequests>(file, { name: 'caller', args: [await server.request('address')] })
   const table = database.newTable()

@@ -1,8 +1,8 @@
 /** The processes, the alternating rounds and the ratios that all parts of the `keyed` suite use. */
 import type { ManagedProcess } from '../../harness/process.js'
-import type { KeyedRequests } from '../keyed-worker.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Sample } from '../lib/suite.js'
+import type { KeyedRequests } from '../workers/keyed.js'
 
 export interface Pair {
   readonly server: ManagedProcess<KeyedRequests>
@@ -24,7 +24,7 @@ export async function withPairs(
   count: number,
   measure: (...pairs: Pair[]) => Promise<void>,
 ): Promise<void> {
-  const file = await bench.program('keyed-worker')
+  const file = await bench.program('keyed')
   const start = async (): Promise<Pair> => {
     const server = bench.owner.fork<KeyedRequests>(file, { name: 'server', execArgv: ['--expose-gc'] })
     return { server, caller: bench.owner.fork(file, { name: 'caller', args: [await server.request('address')] }) }

@@ -2,8 +2,9 @@
  * The `keyed` suite. It compares `shoal/keyed` with a plain `Map` and with hand-written code on SQLite and PostgreSQL,
  * and measures the cost of many keys and of many alarms. `bench/README.md` describes the method.
  */
-import type { Handler } from '../keyed-worker.js'
+
 import type { Bench, Suite } from '../lib/suite.js'
+import type { Handler } from '../workers/keyed.js'
 import { BACKLOG_STEPS, measureBacklogs } from './keyed-backlog.js'
 import { openPostgres, openSqlite } from './keyed-databases.js'
 import { measureDocuments, WORKLOADS } from './keyed-documents.js'

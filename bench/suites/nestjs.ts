@@ -7,7 +7,7 @@ import type { ManagedProcess } from '../../harness/process.js'
 import { pairsOf } from '../lib/options.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
-import type { NestRequests, NestTransport } from '../nestjs-worker.js'
+import type { NestRequests, NestTransport } from '../workers/nestjs.js'
 
 /** V8 optimizes code by the number of times that it has run, so the warm-up is counted in requests. */
 const WARM_UP_REQUESTS = 50_000
@@ -79,7 +79,7 @@ async function compareTransports(bench: Bench, rounds: number, cpuRatios: Map<Lo
 }
 
 async function startPair(bench: Bench, transport: NestTransport): Promise<Pair> {
-  const file = await bench.program('nestjs-worker')
+  const file = await bench.program('nestjs')
   const server = bench.owner.fork<NestRequests>(file, { args: [transport] })
   const client = bench.owner.fork<NestRequests>(file, { args: [transport] })
   await client.request('connect', await server.request('serve'))

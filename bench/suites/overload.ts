@@ -59,7 +59,7 @@ async function runOverload(bench: Bench): Promise<void> {
   const { options, owner } = bench
   explain(bench)
   const parts: OverloadParts = {
-    file: await bench.program('overload-worker'),
+    file: await bench.program('overload'),
     owner,
     profile: options.profile,
     callerLibrary: options.overload.callerLibrary ?? (await bench.program('library')),

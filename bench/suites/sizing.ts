@@ -8,7 +8,7 @@ import { FAKE_CLUSTER_NAME, FakeCluster } from '../lib/fake-cluster.js'
 import { repeatsOr, seedsOr } from '../lib/options.js'
 import type { Bench, Suite } from '../lib/suite.js'
 import { NO_INSECURE_WARNING } from '../lib/worker-process.js'
-import type { SizingRequests } from '../sizing-worker.js'
+import type { SizingRequests } from '../workers/sizing.js'
 
 const PLANS = {
   /** After a join, a node repeats its push/pull at doubling intervals. The idle period starts after the first five. */
@@ -31,7 +31,7 @@ export const sizingSuite: Suite = {
 
 async function measureSizing(bench: Bench, seed: number): Promise<void> {
   const { sizes, settleMs, idleMs } = bench.options.quick ? PLANS.quick : PLANS.normal
-  const file = await bench.program('sizing-worker')
+  const file = await bench.program('sizing')
   const execArgv = ['--expose-gc', NO_INSECURE_WARNING]
   const runs = sizes.map((members) => ({
     members,

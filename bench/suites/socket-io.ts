@@ -11,7 +11,7 @@ import { createNode, type ShoalNode } from '../../src/index.js'
 import { createAdapter } from '../../src/socket-io/index.js'
 import { machineMs } from '../lib/clock.js'
 import type { Bench, Suite } from '../lib/suite.js'
-import type { SocketIoRequests } from '../socket-io-worker.js'
+import type { SocketIoRequests } from '../workers/socket-io.js'
 
 const SERVICE = 'shoal.socket.io.chat'
 const SIZES = [10, 100, 500]
@@ -44,7 +44,7 @@ export const socketIoSuite: Suite = {
 }
 
 async function runSocketIo(bench: Bench): Promise<void> {
-  const file = await bench.program('socket-io-worker')
+  const file = await bench.program('socket-io')
   const within = (what: string, counts: readonly number[], work: (scene: Scene) => Promise<void>): Promise<void> =>
     bench.attempt(what, async () => {
       bench.step(what)

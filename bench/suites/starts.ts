@@ -41,7 +41,7 @@ export const startsSuite: Suite = {
 
 async function runStarts(bench: Bench): Promise<void> {
   const { options, owner } = bench
-  const parts: ClusterParts = { file: await bench.program('worker'), owner, options }
+  const parts: ClusterParts = { file: await bench.program('node'), owner, options }
   for (let left = options.repeats; left > 0; left--) {
     for (const machine of MACHINES) {
       const cluster = new ProcessCluster(parts)

@@ -56,7 +56,7 @@ export const summarySuite: Suite = {
 async function runSummary(bench: Bench): Promise<void> {
   const { options, owner } = bench
   for (const line of NOTES) bench.note(line)
-  const cluster = new ProcessCluster({ file: await bench.program('worker'), owner, options })
+  const cluster = new ProcessCluster({ file: await bench.program('node'), owner, options })
   try {
     const rounds = await Rounds.start(bench, cluster)
     for (let i = 0; i < options.repeats && (i === 0 || !bench.isOverBudget()); i++) await rounds.run()

@@ -11,7 +11,7 @@ import type { ViewersRequests } from '../../harness/viewers-program.js'
 import { PEERS_FOLDER, prepare } from '../lib/peer-requirements.js'
 import { summarize } from '../lib/statistics.js'
 import type { Bench, Suite } from '../lib/suite.js'
-import type { Adapter, FeedRequests } from '../viewers-worker.js'
+import type { Adapter, FeedRequests } from '../workers/viewers.js'
 
 interface System {
   readonly name: string
@@ -113,7 +113,7 @@ async function measure(bench: Bench, viewers: number, redisPort: number | undefi
 }
 
 async function start(bench: Bench, system: System, viewers: number, redisPort: number): Promise<RunningSystem> {
-  const file = await bench.program('viewers-worker')
+  const file = await bench.program('viewers')
   // Without the second flag, V8 would shrink a heap while the other systems take their turns.
   const execArgv = ['--expose-gc', '--no-memory-reducer']
   const publisher = bench.owner.fork<FeedRequests>(file, { name: `publisher (${system.name})`, execArgv })

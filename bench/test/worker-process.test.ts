@@ -8,7 +8,7 @@ const owner = new ProcessOwner()
 let file: string
 
 beforeAll(async () => {
-  file = await owner.bundle('bench/worker.ts')
+  file = await owner.bundle('bench/workers/node.ts')
 })
 afterAll(() => owner.stop())
 

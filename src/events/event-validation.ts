@@ -1,8 +1,8 @@
 /** The option `validate` of `subscribe`: checks each incoming event against the schema in the subscriber's contract. */
 import { invalidArgument } from '../base/errors.js'
 import { pathText } from '../base/names.js'
-import { schemaFaults } from '../base/schema-faults.js'
-import { runSchemaBounded } from '../base/schema-sample.js'
+import { schemaFaults } from '../base/schemas/schema-faults.js'
+import { runSchemaBounded } from '../base/schemas/schema-sample.js'
 import type { ContractEvent } from '../rpc/index.js'
 import type { DeliveryHandler } from './subscriber-types.js'
 

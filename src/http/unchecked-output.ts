@@ -1,11 +1,12 @@
 /** Removes the unlisted fields of a result whose provider may lack the contract, where a JSON Schema is not enough. */
-import { arktypeFiltersOf } from '../base/arktype-filters.js'
+
 import { tryOrUndefined } from '../base/errors.js'
-import { listedFieldsSync, withOutputFields } from '../base/listed-fields.js'
-import { type Filter, outputFilterOf } from '../base/listed-output.js'
 import { pathText } from '../base/names.js'
-import { schemaFaults } from '../base/schema-faults.js'
-import { runOnSentForm } from '../base/sent-form.js'
+import { arktypeFiltersOf } from '../base/schemas/arktype-filters.js'
+import { listedFieldsSync, withOutputFields } from '../base/schemas/listed-fields.js'
+import { type Filter, outputFilterOf } from '../base/schemas/listed-output.js'
+import { schemaFaults } from '../base/schemas/schema-faults.js'
+import { runOnSentForm } from '../base/schemas/sent-form.js'
 import type { StandardSchemaV1 } from '../rpc/index.js'
 import { jsonSchemaOf } from './json-schema.js'
 import type { Route } from './routes.js'

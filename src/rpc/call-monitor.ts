@@ -3,7 +3,6 @@
  * tracing channels. While nothing observes calls, a call is not timed, and costs only a few checks.
  */
 import { isRpcError, RpcError } from '../base/errors.js'
-import { PROBE_METHOD } from './api/call-counters.js'
 import { ITEM_TIMED_OUT } from './api/call-failure.js'
 import type { CallRequest } from './api/call-request.js'
 import {
@@ -23,6 +22,7 @@ import {
   notifyingEnd,
   type OutgoingMonitor,
 } from './calls/call.js'
+import { PROBE_METHOD } from './measuring/call-counters.js'
 import type { CallServer, IncomingCall } from './serving/incoming-call.js'
 
 /** Receives each call that has ended. Its functions must not throw. */

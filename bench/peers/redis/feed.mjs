@@ -1,4 +1,4 @@
-/** Live viewers with Redis pub/sub, for the `viewers` suite. `viewers-worker.ts` loads this file. */
+/** Live viewers with Redis pub/sub, for the `viewers` suite. `bench/workers/viewers.ts` loads this file. */
 import { Redis } from 'ioredis'
 
 const HEADERS = { 'content-type': 'text/event-stream', 'cache-control': 'no-store' }

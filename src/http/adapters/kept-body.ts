@@ -3,7 +3,7 @@
  * again, so that the gateway parses and validates them like a body that it has read itself.
  */
 
-import { branchesOf, typesOf } from '../../base/json-schema.js'
+import { branchesOf, typesOf } from '../../base/schemas/json-schema.js'
 import type { Route } from '../routes.js'
 import { JSON_TYPE, MULTIPART_TYPE } from '../values.js'
 import type { Inbound, InboundBody } from './inbound.js'

@@ -1,6 +1,6 @@
 /** Turns URL-encoded and multipart forms into pairs of field names and values. It does not convert the values. */
 import { parse as parseMediaType } from 'content-type'
-import type { JsonSchema } from '../../base/json-schema.js'
+import type { JsonSchema } from '../../base/schemas/json-schema.js'
 import { badRequest, Problem } from '../responses/problem.js'
 import { JSON_TYPE } from '../values.js'
 import { GrowingBuffer } from './body-bytes.js'

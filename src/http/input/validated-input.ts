@@ -1,6 +1,6 @@
 /** Validates the input of a route for a provider that does not have the contract. */
-import { listedFields } from '../../base/listed-fields.js'
-import { schemaFaults } from '../../base/schema-faults.js'
+import { listedFields } from '../../base/schemas/listed-fields.js'
+import { schemaFaults } from '../../base/schemas/schema-faults.js'
 import type { ShoalNode } from '../../index.js'
 import type { ServedRoute } from '../provider-check.js'
 import { badRequest, Problem } from '../responses/problem.js'

@@ -1,5 +1,5 @@
 /** Collects the named schemas of an OpenAPI document, and rewrites the references to them. */
-import { definitionOf, type JsonSchema } from '../../base/json-schema.js'
+import { definitionOf, type JsonSchema } from '../../base/schemas/json-schema.js'
 import { NATIVE, OPAQUE } from '../json-schema.js'
 import { toJson } from '../values.js'
 

@@ -1,6 +1,6 @@
 /** Describes the forms that a route accepts, as media types of its OpenAPI request body. */
 
-import { branchesOf, type JsonSchema, resolved, typesOf, unionOf } from '../../base/json-schema.js'
+import { branchesOf, type JsonSchema, resolved, typesOf, unionOf } from '../../base/schemas/json-schema.js'
 import { MULTIPART, URL_ENCODED } from '../input/body.js'
 import { isFileHead } from '../input/forms.js'
 import { NATIVE } from '../json-schema.js'

@@ -1,6 +1,6 @@
 /** Describes the parameters and the request body of a route in the OpenAPI document. */
 
-import { branchesOf, type JsonSchema, resolved, unionOf } from '../../base/json-schema.js'
+import { branchesOf, type JsonSchema, resolved, unionOf } from '../../base/schemas/json-schema.js'
 import { isList, isObject, type Shape, shapeOf } from '../input/shape.js'
 import { BYTES } from '../responses/replies.js'
 import type { Route } from '../routes.js'

@@ -1,7 +1,7 @@
 /** Describes the responses of a route for the OpenAPI document: every status, with the media types that it can have. */
 
-import { branchesOf, type JsonSchema, typesOf } from '../../base/json-schema.js'
-import { runSchemaSync } from '../../base/run-schema.js'
+import { branchesOf, type JsonSchema, typesOf } from '../../base/schemas/json-schema.js'
+import { runSchemaSync } from '../../base/schemas/run-schema.js'
 import type { StandardSchemaV1 } from '../../rpc/index.js'
 import { NATIVE } from '../json-schema.js'
 import { EVENTS } from '../responses/event-source.js'

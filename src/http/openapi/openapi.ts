@@ -1,7 +1,7 @@
 /** Generates the OpenAPI 3.1 document for the routes of a gateway. */
 
 import { tryOrUndefined } from '../../base/errors.js'
-import type { JsonSchema } from '../../base/json-schema.js'
+import type { JsonSchema } from '../../base/schemas/json-schema.js'
 import type { Route } from '../routes.js'
 import { Components } from './components.js'
 import { requestOf } from './openapi-request.js'

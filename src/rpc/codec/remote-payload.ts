@@ -6,7 +6,7 @@
 import { EMPTY_BYTES } from '../../base/bytes.js'
 import { failedCallOf } from '../../base/error-codes.js'
 import type { CallErrorCode, OverloadLimit, RefusalData, RemoteFailure } from '../../base/errors.js'
-import { schemaFaults } from '../../base/schema-faults.js'
+import { schemaFaults } from '../../base/schemas/schema-faults.js'
 import { RevivalError } from './application-types.js'
 import type { PayloadCodec } from './codec.js'
 

@@ -1,7 +1,7 @@
 /** Tests how often a server sweeps its connections: rarely, unless it is waiting for something. */
 import { afterEach, expect, it } from 'vitest'
 import { type Clock, systemClock } from '../../../src/base/clock.js'
-import type { RpcServer } from '../../../src/rpc/channel/server.js'
+import type { RpcServer } from '../../../src/rpc/channel/callee/server.js'
 import type { RpcLimits } from '../../../src/rpc/wire/limits.js'
 import { rpcErrorOf } from '../../support/rpc/rpc-fakes.js'
 import { RpcTestbed, request, ScriptedDispatcher } from '../../support/rpc/rpc-transport.js'

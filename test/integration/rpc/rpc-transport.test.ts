@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import type { Peers } from '../../../src/rpc/channel/peers.js'
+import type { Peers } from '../../../src/rpc/channel/caller/peers.js'
 import { type Dial, dialTcp, type LinkHandler } from '../../../src/rpc/channel/socket.js'
 import { MsgpackCodec } from '../../../src/rpc/codec/codec.js'
 import { encodeRequestHead, NO_HEADERS } from '../../../src/rpc/wire/envelope.js'

@@ -3,7 +3,7 @@
  * as one line of JSON. It runs in its own process, so that no other test appears in the snapshots.
  */
 import type { ShoalNode } from '../../../src/index.js'
-import { ServerSide } from '../../../src/rpc/channel/server-side.js'
+import { ServerSide } from '../../../src/rpc/channel/callee/server-side.js'
 import { createTestNetwork } from '../../../src/testing/index.js'
 import { type BytesByHolder, measureHolders } from './heap-holders.js'
 

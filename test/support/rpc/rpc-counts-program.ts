@@ -5,7 +5,7 @@
 
 import { getEventListeners } from 'node:events'
 import { serveRequests } from '../../../harness/serve-requests.js'
-import { Peers } from '../../../src/rpc/channel/peers.js'
+import { Peers } from '../../../src/rpc/channel/caller/peers.js'
 import { serialize } from './sent-arguments.js'
 import { newServer, transportOf } from './transport.js'
 

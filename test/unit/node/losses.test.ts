@@ -1,8 +1,8 @@
 /** A node reports the one-way calls and event handlers that it loses, and nothing else. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { ShoalNode } from '../../../src/index.js'
-import type { RemoteAttempt } from '../../../src/rpc/channel/attempt.js'
-import { SentOneWayCalls } from '../../../src/rpc/channel/call-tables.js'
+import type { RemoteAttempt } from '../../../src/rpc/channel/caller/attempt.js'
+import { SentOneWayCalls } from '../../../src/rpc/channel/caller/sent-calls.js'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
 
 let net: TestNetwork

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { type AuthorizeVerdict, RpcError, ShoalError } from '../../../../src/index.js'
 import { AttemptHistory } from '../../../../src/rpc/calls/retry-rule.js'
-import { RemoteAttempt } from '../../../../src/rpc/channel/attempt.js'
+import { RemoteAttempt } from '../../../../src/rpc/channel/caller/attempt.js'
 import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
 import {
   detailsFromPayload,

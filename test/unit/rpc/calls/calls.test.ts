@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { defineService, method } from '../../../../src/rpc/api/contract.js'
-import { UnreachableNodes } from '../../../../src/rpc/channel/unreachable-nodes.js'
+import { UnreachableNodes } from '../../../../src/rpc/channel/caller/unreachable-nodes.js'
 import {
   candidate,
   directoryOf,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { PendingCalls } from '../../../../src/rpc/channel/call-tables.js'
+import { PendingCalls } from '../../../../src/rpc/channel/caller/sent-calls.js'
 
 interface Pending {
   id: number

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { RpcError } from '../../../../src/base/errors.js'
 import { unresponsiveAttemptOf } from '../../../../src/rpc/api/call-failure.js'
-import type { ConnectionEnd } from '../../../../src/rpc/channel/client-side.js'
+import type { ConnectionEnd } from '../../../../src/rpc/channel/caller/client-side.js'
 import { readU32 } from '../../../../src/rpc/wire/bytes.js'
 import { FrameKind, LENGTH_BYTES } from '../../../../src/rpc/wire/frame.js'
 import { SessionPair } from '../../../support/rpc/session-pair.js'

@@ -3,7 +3,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { RpcError } from '../../../../src/base/errors.js'
-import type { RemoteAttempt } from '../../../../src/rpc/channel/attempt.js'
+import type { RemoteAttempt } from '../../../../src/rpc/channel/caller/attempt.js'
 import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
 import { findInput } from '../../../../src/rpc/streams/user-streams.js'
 import { FrameKind, isKnownKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'

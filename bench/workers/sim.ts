@@ -1,0 +1,24 @@
+/** The worker program for simulations. It runs the jobs that the benchmark sends, one at a time. */
+
+import { serveRequests } from '../../harness/serve-requests.js'
+import { runMassEvent } from '../../harness/sim/mass-start.js'
+import { runPodEvent } from '../../harness/sim/pod-events.js'
+import { unreachable } from '../../src/base/errors.js'
+import type { Job, JobResult, SimRequests } from '../lib/job.js'
+import { runBalance } from '../scenarios/balance.js'
+import { runGrowth } from '../scenarios/growth.js'
+
+async function answer(job: Job): Promise<JobResult> {
+  switch (job.kind) {
+    case 'growth':
+      return { kind: 'growth', metrics: runGrowth(job.run) }
+    case 'mass-start':
+      return { kind: 'mass-start', metrics: 'speed' in job.run ? runMassEvent(job.run) : runPodEvent(job.run) }
+    case 'balance':
+      return { kind: 'balance', metrics: await runBalance(job.run) }
+    default:
+      return unreachable(job)
+  }
+}
+
+serveRequests({ run: answer } satisfies SimRequests)
