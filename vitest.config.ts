@@ -1,10 +1,10 @@
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
-import { browserScript } from './scripts/plugins/text-imports.js'
-import { resetEnvironment } from './test/support/vitest/environment.js'
-import { fastImports } from './test/support/vitest/fast-imports.js'
-import FileOrder from './test/support/vitest/file-order.js'
-import { FAST, FULL_ONLY } from './test/support/vitest/suites.js'
-import { workerCount } from './test/support/vitest/worker-count.js'
+import { browserScript } from './scripts/plugins/text-imports.ts'
+import { resetEnvironment } from './test/support/vitest/environment.ts'
+import { fastImports } from './test/support/vitest/fast-imports.ts'
+import FileOrder from './test/support/vitest/file-order.ts'
+import { FAST, FULL_ONLY } from './test/support/vitest/suites.ts'
+import { workerCount } from './test/support/vitest/worker-count.ts'
 
 resetEnvironment()
 

@@ -1,8 +1,8 @@
 import { defineConfig, type TestProjectInlineConfiguration, type ViteUserConfig } from 'vitest/config'
-import { browserScript } from './scripts/plugins/text-imports.js'
-import { resetEnvironment } from './test/support/vitest/environment.js'
-import { fastImports } from './test/support/vitest/fast-imports.js'
-import FileOrder from './test/support/vitest/file-order.js'
+import { browserScript } from './scripts/plugins/text-imports.ts'
+import { resetEnvironment } from './test/support/vitest/environment.ts'
+import { fastImports } from './test/support/vitest/fast-imports.ts'
+import FileOrder from './test/support/vitest/file-order.ts'
 import {
   ALONE,
   FIXED_SIZE,
@@ -13,7 +13,7 @@ import {
   REAL_TIME,
   RELEASE_ONLY,
   SMOKE,
-} from './test/support/vitest/suites.js'
+} from './test/support/vitest/suites.ts'
 
 resetEnvironment()
 

@@ -6,17 +6,17 @@
  * in a comparison, or a missed target with `--check`. An interrupted run still saves what it has measured.
  */
 
-import { ProcessOwner, removeStaleFolders } from '../harness/process.js'
-import { runProcess } from '../src/cli/run-process.js'
-import { type BenchOptions, type Command, parseCommandLine } from './lib/options.js'
-import { publishResult, readFinalResult, readResult, writeDocsCharts, writeResult } from './lib/output.js'
-import { runSuites } from './lib/run-suites.js'
-import type { Suite } from './lib/suite.js'
-import { runRegressions } from './regressions/command.js'
-import { COMPARE_DEFAULTS, compareResults, renderComparison } from './report/compare.js'
-import { renderTerminal } from './report/terminal.js'
-import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from './suites/catalog.js'
-import { probeSuite } from './suites/probe.js'
+import { ProcessOwner, removeStaleFolders } from '../harness/process.ts'
+import { runProcess } from '../src/cli/run-process.ts'
+import { type BenchOptions, type Command, parseCommandLine } from './lib/options.ts'
+import { publishResult, readFinalResult, readResult, writeDocsCharts, writeResult } from './lib/output.ts'
+import { runSuites } from './lib/run-suites.ts'
+import type { Suite } from './lib/suite.ts'
+import { runRegressions } from './regressions/command.ts'
+import { COMPARE_DEFAULTS, compareResults, renderComparison } from './report/compare.ts'
+import { renderTerminal } from './report/terminal.ts'
+import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from './suites/catalog.ts'
+import { probeSuite } from './suites/probe.ts'
 
 const REPEATED_SIGNAL_MS = 1_000
 
@@ -58,7 +58,7 @@ async function run(suites: readonly Suite[], options: BenchOptions, asJson: bool
   const interruption = new AbortController()
   let interruptedAt = Number.POSITIVE_INFINITY
   const interrupt = (): void => {
-    // One Ctrl-C can arrive several times, because the terminal signals the process group and npm and tsx forward the
+    // One Ctrl-C can arrive several times, because the terminal signals the process group and npm forwards the
     // signal. Only a later signal forces an immediate exit.
     if (performance.now() - interruptedAt > REPEATED_SIGNAL_MS) process.exit(130)
     interruptedAt = Math.min(interruptedAt, performance.now())

@@ -3,7 +3,7 @@
  * for TLS, so that tests need neither an external program nor fixture files that expire.
  */
 import { createHash, generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto'
-import { ipToBytes } from '../src/base/address.js'
+import { ipToBytes } from '../src/base/address.ts'
 
 export interface Identity {
   readonly cert: string

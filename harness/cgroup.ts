@@ -1,7 +1,7 @@
 /** Runs processes under the memory limit of a container. It needs root, and version 1 of Linux's cgroups. */
 import { accessSync, constants, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { tryOrUndefined } from '../src/base/errors.js'
+import { tryOrUndefined } from '../src/base/errors.ts'
 
 /** Moves the shell into the cgroup, and replaces the shell by the command. */
 const ENTER = 'echo $$ > "$0/cgroup.procs" && exec "$@"'

@@ -8,8 +8,8 @@ import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { bundle } from './bundle.js'
-import type { ArgsOf, ChildMessage, Request, RequestTable, ResultOf } from './serve-requests.js'
+import { bundle } from './bundle.ts'
+import type { ArgsOf, ChildMessage, Request, RequestTable, ResultOf } from './serve-requests.ts'
 
 /** Only guards against a hang. A busy machine must never reach this timeout. */
 const REQUEST_TIMEOUT_MS = 60_000

@@ -2,7 +2,7 @@
  * Services of the size that real applications announce, for the simulator and the benchmarks. A record with eight
  * methods takes about 270 bytes on the wire, and a record with 60 or more methods does not fit in a gossip packet.
  */
-import { type Random, shuffle } from '../src/base/random.js'
+import { type Random, shuffle } from '../src/base/random.ts'
 
 export interface RealisticService {
   readonly service: string

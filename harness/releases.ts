@@ -115,7 +115,7 @@ export async function bundleWorkingTree(
 
 async function bundleSource(entryPoints: readonly string[], folder: string, pinned: string[]): Promise<string> {
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
-  const files = entryPoints.map((path) => (path.endsWith('.js') ? path : `${path}/index.js`))
+  const files = entryPoints.map((path) => (path.endsWith('.ts') ? path : `${path}/index.ts`))
   await writeFile(join(folder, 'all.ts'), files.map((file) => `export * from './${file}'\n`).join(''))
   await build({
     config: false,

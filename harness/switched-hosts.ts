@@ -9,7 +9,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readlinkSync } from 'node:fs'
-import { ManagedProcess } from './process.js'
+import { ManagedProcess } from './process.ts'
 
 const NETWORK = '10.77.0'
 

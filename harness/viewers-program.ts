@@ -1,6 +1,6 @@
 /** A process that reads server-sent events on many connections. Each event is a JSON state that starts with `count`. */
 import { get } from 'node:http'
-import { serveRequests } from './serve-requests.js'
+import { serveRequests } from './serve-requests.ts'
 
 /** Stays below the listen backlog of a server. */
 const CONNECTING_MAX = 100

@@ -1,6 +1,6 @@
 /**
  * Installs the packages of a fresh clone before `npm test`, the demos and the benchmarks. It prints only to stderr, so
- * that `npm run -s bench -- --json` prints only JSON. This file is plain JavaScript because it runs before `tsx` exists.
+ * that `npm run -s bench -- --json` prints only JSON.
  * The scripts of `package.json` run this file themselves, because `ignore-scripts=true` skips hooks such as `pretest`.
  */
 import { spawnSync } from 'node:child_process'
@@ -19,8 +19,8 @@ const INSTALL = ['ci', '--include=dev', '--ignore-scripts', '--no-audit', '--no-
 const npm = npmScript()
 const script = process.env['npm_lifecycle_event'] ?? 'test'
 
-/** `tsx` is missing after an installation without the development dependencies. */
-const required = ['node_modules/tsx']
+/** `tsup` is missing after an installation without the development dependencies. */
+const required = ['node_modules/tsup']
 // Only npm writes this file. npm writes it last, so an interrupted installation lacks it. The demos and the benchmarks
 // accept the packages of pnpm and Yarn, but the tests need npm's folder layout and the `overrides` of `package.json`.
 if (npm !== undefined || script === 'test') required.push('node_modules/.package-lock.json')

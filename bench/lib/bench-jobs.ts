@@ -1,7 +1,7 @@
 /** Runs the simulation jobs of a suite on the worker pool, and reports progress and failures to the benchmark. */
-import { describeJob, type Job, type JobResult } from './job.js'
-import { runJobs } from './pool.js'
-import type { Bench } from './suite.js'
+import { describeJob, type Job, type JobResult } from './job.ts'
+import { runJobs } from './pool.ts'
+import type { Bench } from './suite.ts'
 
 /** The results in job order. A job that failed, was skipped or did not finish has `undefined`. */
 export type JobResults = readonly (JobResult | undefined)[]

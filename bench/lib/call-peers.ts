@@ -3,9 +3,9 @@
  * takes part in, and what it does in the production profile.
  */
 import { join } from 'node:path'
-import type { Launch } from './line-process.js'
-import type { CallPartName } from './peer-measurements.js'
-import { PEERS_FOLDER, type PeerRequirements } from './peer-requirements.js'
+import type { Launch } from './line-process.ts'
+import type { CallPartName } from './peer-measurements.ts'
+import { PEERS_FOLDER, type PeerRequirements } from './peer-requirements.ts'
 
 export interface CallPeer {
   readonly name: string

@@ -1,10 +1,10 @@
 /** A cluster of worker processes with one node each. */
 
-import type { ProcessOwner } from '../../harness/process.js'
-import { machineMs } from './clock.js'
-import type { BenchOptions } from './options.js'
-import type { Started, Usage, WorkerOptions } from './protocol.js'
-import { Worker } from './worker-process.js'
+import type { ProcessOwner } from '../../harness/process.ts'
+import { machineMs } from './clock.ts'
+import type { BenchOptions } from './options.ts'
+import type { Started, Usage, WorkerOptions } from './protocol.ts'
+import { Worker } from './worker-process.ts'
 
 export interface ClusterParts {
   /** The path of the bundled worker program. */

@@ -1,7 +1,7 @@
 /** Describes the machine and the commit on which a result was measured. */
 import { type ExecFileSyncOptionsWithStringEncoding, execFileSync } from 'node:child_process'
 import { cpus, loadavg, totalmem } from 'node:os'
-import { cpuUnitMs } from './clock.js'
+import { cpuUnitMs } from './clock.ts'
 
 export interface Environment {
   readonly at: string

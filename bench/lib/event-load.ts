@@ -2,10 +2,10 @@
  * Generates event load. One node publishes to the topics in turn, and subscribers on other nodes measure each event's
  * latency from the time at which it was scheduled.
  */
-import type { ShoalNode, Subscription } from '../../src/index.js'
-import { machineMs } from './clock.js'
-import { newHistogram, percentilesOf, record, runAtFixedRate } from './load.js'
-import type { EventLoad, Latencies, PublishResult, SubscriberPlan } from './protocol.js'
+import type { ShoalNode, Subscription } from '../../src/index.ts'
+import { machineMs } from './clock.ts'
+import { newHistogram, percentilesOf, record, runAtFixedRate } from './load.ts'
+import type { EventLoad, Latencies, PublishResult, SubscriberPlan } from './protocol.ts'
 
 const CONCURRENCY = 64
 const SUBSCRIBE_LIMIT_MS = 10_000

@@ -1,5 +1,5 @@
 /** Keeps the timestamped events that a child process reports, and lets a scenario wait for one of them. */
-import { machineMs } from './clock.js'
+import { machineMs } from './clock.ts'
 
 export class EventLog<Event extends { readonly at: number }> {
   readonly events: Event[] = []

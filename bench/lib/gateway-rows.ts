@@ -1,6 +1,6 @@
 /** The rows of the `gateway` suite's comparison with Fastify, with their loads and targets. */
 import { createHash } from 'node:crypto'
-import { getRequest, type HttpLoad, jsonRequest, postRequest } from './http-load.js'
+import { getRequest, type HttpLoad, jsonRequest, postRequest } from './http-load.ts'
 
 export interface FastifyRow {
   /** The name for the option `--requests`. */

@@ -1,10 +1,10 @@
 /** The jobs that a simulation worker can run, and their results. */
 
-import type { MassEventResult, MassEventRun } from '../../harness/sim/mass-start.js'
-import type { PodEventRun } from '../../harness/sim/pod-events.js'
-import { unreachable } from '../../src/base/errors.js'
-import type { BalanceMetrics, BalanceRun } from '../scenarios/balance.js'
-import type { GrowthMetrics, GrowthRun } from '../scenarios/growth.js'
+import type { MassEventResult, MassEventRun } from '../../harness/sim/mass-start.ts'
+import type { PodEventRun } from '../../harness/sim/pod-events.ts'
+import { unreachable } from '../../src/base/errors.ts'
+import type { BalanceMetrics, BalanceRun } from '../scenarios/balance.ts'
+import type { GrowthMetrics, GrowthRun } from '../scenarios/growth.ts'
 
 export type Job =
   | { readonly kind: 'growth'; readonly run: GrowthRun }

@@ -4,9 +4,9 @@
  */
 
 import { createInterface } from 'node:readline'
-import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import { machineMs } from './clock.js'
-import { EventLog } from './event-log.js'
+import type { ManagedProcess, ProcessOwner } from '../../harness/process.ts'
+import { machineMs } from './clock.ts'
+import { EventLog } from './event-log.ts'
 
 export type Report = Readonly<Record<string, string | number>>
 

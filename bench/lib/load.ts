@@ -4,9 +4,9 @@
  * coordinated omission.
  */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
-import type { ShoalNode } from '../../src/index.js'
-import { machineMs } from './clock.js'
-import type { ClosedLoad, Latencies, OpenLoad } from './protocol.js'
+import type { ShoalNode } from '../../src/index.ts'
+import { machineMs } from './clock.ts'
+import type { ClosedLoad, Latencies, OpenLoad } from './protocol.ts'
 
 /** The size of the large background arguments. With its envelope, such a value still fits the message limit. */
 const LARGEST_VALUE = 16 * 1_048_576

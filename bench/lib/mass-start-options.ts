@@ -1,6 +1,6 @@
 /** Parses the options that select the simulations of the `mass-start` suite. */
-import { MASS_EVENTS } from '../../harness/sim/mass-start.js'
-import { DISCOVERIES, type Discovery, POD_EVENTS } from '../../harness/sim/pod-events.js'
+import { MASS_EVENTS } from '../../harness/sim/mass-start.ts'
+import { DISCOVERIES, type Discovery, POD_EVENTS } from '../../harness/sim/pod-events.ts'
 
 export interface MassStartOptions {
   readonly events: readonly string[]

@@ -1,8 +1,8 @@
 /** Lists the membership systems that the `peers` suite compares, and how a node of each system starts and leaves. */
 import { join } from 'node:path'
-import { launchSerf } from '../peers/serf/serf.js'
-import type { Launch, LineProcess } from './line-process.js'
-import { PEERS_FOLDER, type PeerRequirements } from './peer-requirements.js'
+import { launchSerf } from '../peers/serf/serf.ts'
+import type { Launch, LineProcess } from './line-process.ts'
+import { PEERS_FOLDER, type PeerRequirements } from './peer-requirements.ts'
 
 export interface MemberPeer {
   readonly name: string

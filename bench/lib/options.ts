@@ -1,13 +1,13 @@
 /** Parses and validates the command line of `npm run bench`. */
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { keyOf } from '../../src/cli/arguments.js'
-import { withEnvFiles } from '../../src/cli/env-file.js'
-import { resolveSettings, type Settings } from '../../src/cli/settings.js'
-import { type OverloadOptions, parseOverloadOptions } from '../overload/grid.js'
-import { GATEWAY_HELP, parseGatewayRows } from './gateway-rows.js'
-import { MASS_START_HELP, type MassStartOptions, parseMassStartOptions } from './mass-start-options.js'
-import { PEER_HELP, type PeerOptions, parsePeerOptions } from './peer-options.js'
+import { keyOf } from '../../src/cli/arguments.ts'
+import { withEnvFiles } from '../../src/cli/env-file.ts'
+import { resolveSettings, type Settings } from '../../src/cli/settings.ts'
+import { type OverloadOptions, parseOverloadOptions } from '../overload/grid.ts'
+import { GATEWAY_HELP, parseGatewayRows } from './gateway-rows.ts'
+import { MASS_START_HELP, type MassStartOptions, parseMassStartOptions } from './mass-start-options.ts'
+import { PEER_HELP, type PeerOptions, parsePeerOptions } from './peer-options.ts'
 
 export type Profile = 'lan' | 'wan' | 'local'
 

@@ -1,12 +1,12 @@
 /** Saves a result as JSON, HTML and Markdown files, reads saved results, and updates the results in the docs. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join, relative, resolve } from 'node:path'
-import { docsCharts } from '../report/docs-charts.js'
-import { DOCS_PAGES, withCurrentTables } from '../report/docs-tables.js'
-import { renderHtml } from '../report/html.js'
-import { renderMarkdown } from '../report/markdown.js'
-import { publishedJson } from '../report/published.js'
-import { parseResult, preliminaryReason, type Result } from '../report/result.js'
+import { docsCharts } from '../report/docs-charts.ts'
+import { DOCS_PAGES, withCurrentTables } from '../report/docs-tables.ts'
+import { renderHtml } from '../report/html.ts'
+import { renderMarkdown } from '../report/markdown.ts'
+import { publishedJson } from '../report/published.ts'
+import { parseResult, preliminaryReason, type Result } from '../report/result.ts'
 
 const FOLDER = resolve(import.meta.dirname, '../results')
 export const ROOT: string = resolve(import.meta.dirname, '../..')

@@ -1,7 +1,7 @@
 /** Creates the certificates of the production profile. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CertificateAuthority } from '../../harness/certificates.js'
+import { CertificateAuthority } from '../../harness/certificates.ts'
 
 /** Writes the files that `bench/peers/production.mjs` reads, and returns their folder. */
 export function writeCertificates(folder: string): string {

@@ -1,9 +1,9 @@
 /** A cluster of real processes of one membership system, which times how long its nodes take to observe an event. */
-import type { SwitchedHosts } from '../../harness/switched-hosts.js'
-import { type Random, shuffle } from '../../src/base/random.js'
-import { machineMs } from './clock.js'
-import type { LineProcess, PeerProcesses } from './line-process.js'
-import type { MemberPeer } from './member-peers.js'
+import type { SwitchedHosts } from '../../harness/switched-hosts.ts'
+import { type Random, shuffle } from '../../src/base/random.ts'
+import { machineMs } from './clock.ts'
+import type { LineProcess, PeerProcesses } from './line-process.ts'
+import type { MemberPeer } from './member-peers.ts'
 
 export type MembershipMeasurement = 'boot' | 'join' | 'leave' | 'kill' | 'one-host' | 'third-of-hosts'
 

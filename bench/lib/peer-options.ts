@@ -1,5 +1,5 @@
 /** The command-line options that only the `peers` suite uses. */
-import { CALL_PARTS, type CallPartName } from './peer-measurements.js'
+import { CALL_PARTS, type CallPartName } from './peer-measurements.ts'
 
 export type PartName = CallPartName | 'membership' | 'host-loss'
 

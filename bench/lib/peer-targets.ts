@@ -2,8 +2,8 @@
  * Defines the ratios between shoal and its peers, some of which are targets. Each ratio is computed within one round,
  * whose turns ran within seconds of each other. The median over the rounds decides whether a target is met.
  */
-import type { PeerCallSample } from '../scenarios/peer-calls.js'
-import { CALL_PARTS, type CallPartName, COLUMNS, type Column } from './peer-measurements.js'
+import type { PeerCallSample } from '../scenarios/peer-calls.ts'
+import { CALL_PARTS, type CallPartName, COLUMNS, type Column } from './peer-measurements.ts'
 
 export type Ratio = SingleRatio | MeanRatio
 

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Launch } from './line-process.js'
+import type { Launch } from './line-process.ts'
 
 /** Returns the last core that this process may use, or `undefined` if `taskset` is unavailable. */
 export function pinnableCore(): number | undefined {

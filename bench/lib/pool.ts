@@ -3,8 +3,8 @@
  * continue, on a new process if necessary. `runJobs` always ends the processes that it started.
  */
 import { totalmem } from 'node:os'
-import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import type { Job, JobResult, SimRequests } from './job.js'
+import type { ManagedProcess, ProcessOwner } from '../../harness/process.ts'
+import type { Job, JobResult, SimRequests } from './job.ts'
 
 export interface PoolOptions {
   /** The path of the bundled worker program. */

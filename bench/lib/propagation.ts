@@ -1,7 +1,7 @@
 /** Turns the times at which nodes observed an event into table rows (first, median, p99 and last) and chart curves. */
-import type { Line } from '../report/result.js'
-import { quantile } from './statistics.js'
-import type { Bench } from './suite.js'
+import type { Line } from '../report/result.ts'
+import { quantile } from './statistics.ts'
+import type { Bench } from './suite.ts'
 
 /** Milliseconds from an event until each observer saw it, or `undefined` for an observer that timed out. */
 export type Times = readonly (number | undefined)[]

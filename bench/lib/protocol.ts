@@ -2,8 +2,8 @@
  * The IPC messages between the benchmark and `worker.ts`: requests, their results, and the observations that a worker
  * sends by itself.
  */
-import type { SelectionPolicy } from '../../src/base/service-types.js'
-import type { Profile } from './options.js'
+import type { SelectionPolicy } from '../../src/base/service-types.ts'
+import type { Profile } from './options.ts'
 
 export interface WorkerOptions {
   readonly name: string

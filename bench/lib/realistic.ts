@@ -1,6 +1,6 @@
 /** Provides the services of `harness/realistic-services.ts` on a real node. */
-import type { RealisticService } from '../../harness/realistic-services.js'
-import { defineService, method, type Registration, type ShoalNode } from '../../src/index.js'
+import type { RealisticService } from '../../harness/realistic-services.ts'
+import { defineService, method, type Registration, type ShoalNode } from '../../src/index.ts'
 
 export function provideRealistic(node: ShoalNode, definition: RealisticService): Promise<Registration> {
   const { service, version, methods, timeoutMs, meta } = definition

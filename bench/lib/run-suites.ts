@@ -3,8 +3,8 @@
  * An interrupt ends the run with the results so far.
  */
 
-import type { ProcessOwner } from '../../harness/process.js'
-import { sanitize } from '../../src/cli/text.js'
+import type { ProcessOwner } from '../../harness/process.ts'
+import { sanitize } from '../../src/cli/text.ts'
 import {
   type Chart,
   type Metric,
@@ -13,12 +13,12 @@ import {
   RESULT_VERSION,
   type Result,
   type SuiteReport,
-} from '../report/result.js'
-import { readEnvironment } from './environment.js'
-import { type BenchOptions, hasTimeBudget } from './options.js'
-import { type ProgramName, sourceOf } from './program.js'
-import { Progress } from './progress.js'
-import type { Bench, Sample, Suite } from './suite.js'
+} from '../report/result.ts'
+import { readEnvironment } from './environment.ts'
+import { type BenchOptions, hasTimeBudget } from './options.ts'
+import { type ProgramName, sourceOf } from './program.ts'
+import { Progress } from './progress.ts'
+import type { Bench, Sample, Suite } from './suite.ts'
 
 type Collected = Metric & { readonly values: number[] }
 

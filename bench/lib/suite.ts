@@ -1,9 +1,9 @@
 /** The interface that a suite implements, and the `Bench` object through which the suite reports. */
 
-import type { ProcessOwner } from '../../harness/process.js'
-import type { Better, Chart } from '../report/result.js'
-import type { BenchOptions } from './options.js'
-import type { ProgramName } from './program.js'
+import type { ProcessOwner } from '../../harness/process.ts'
+import type { Better, Chart } from '../report/result.ts'
+import type { BenchOptions } from './options.ts'
+import type { ProgramName } from './program.ts'
 
 export interface Suite {
   readonly name: string

@@ -1,9 +1,9 @@
 /** A worker process of a benchmark. It adds freezing, timestamps and a log of observations to the process harness. */
-import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import type { ArgsOf, ResultOf } from '../../harness/serve-requests.js'
-import { machineMs } from './clock.js'
-import { EventLog } from './event-log.js'
-import type { Observation, WorkerRequests } from './protocol.js'
+import type { ManagedProcess, ProcessOwner } from '../../harness/process.ts'
+import type { ArgsOf, ResultOf } from '../../harness/serve-requests.ts'
+import { machineMs } from './clock.ts'
+import { EventLog } from './event-log.ts'
+import type { Observation, WorkerRequests } from './protocol.ts'
 
 const EXIT_TIMEOUT_MS = 5_000
 /** Benchmarks run on a trusted network, so the warning about unencrypted traffic is only noise. */

@@ -3,10 +3,10 @@
  * own service time. CPU-bound work is imitated with `Atomics.wait`, which blocks the event loop without using a core.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { machineMs } from '../lib/clock.js'
-import { summarize } from '../lib/statistics.js'
-import type { HandlerName } from './grid.js'
-import type { Work } from './protocol.js'
+import { machineMs } from '../lib/clock.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { HandlerName } from './grid.ts'
+import type { Work } from './protocol.ts'
 
 const BLOCK_MS = 10
 const AWAIT_MS = 5

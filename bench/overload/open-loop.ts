@@ -1,10 +1,10 @@
 /** Open-loop load: calls begin at seeded Poisson arrival times, however many earlier calls are still unanswered. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
-import { machineMs } from '../lib/clock.js'
-import type { Load } from './protocol.js'
-import type { CallRecord } from './score.js'
-import type { Caller } from './systems.js'
+import { type Random, randomInt, seededRandom } from '../../src/base/random.ts'
+import { machineMs } from '../lib/clock.ts'
+import type { Load } from './protocol.ts'
+import type { CallRecord } from './score.ts'
+import type { Caller } from './systems.ts'
 
 /** Returns the arrival times in milliseconds from the start. */
 export function poissonArrivals(phases: Load['phases'], random: Random): number[] {

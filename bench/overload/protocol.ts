@@ -1,7 +1,7 @@
 /** The messages between the suite `overload` and its worker processes. Instants are on the machine's monotonic clock. */
-import type { Profile } from '../lib/options.js'
-import type { HandlerName, System } from './grid.js'
-import type { CallRecord } from './score.js'
+import type { Profile } from '../lib/options.ts'
+import type { HandlerName, System } from './grid.ts'
+import type { CallRecord } from './score.ts'
 
 export interface Setup {
   readonly system: System

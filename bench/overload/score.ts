@@ -1,6 +1,6 @@
 /** Turns the calls of one cell of the suite `overload` into its results, and compares the results with the targets. */
-import { summarize } from '../lib/statistics.js'
-import type { Timing } from './grid.js'
+import { summarize } from '../lib/statistics.ts'
+import type { Timing } from './grid.ts'
 
 /** Times are in milliseconds from the start of the overload. */
 export interface CallRecord {

@@ -3,11 +3,11 @@ import { once } from 'node:events'
 import { Agent, createServer, get } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { pathToFileURL } from 'node:url'
-import type { RpcError, ShoalNode } from '../../src/index.js'
-import type { System } from './grid.js'
-import type { Handler } from './handler.js'
-import type { Setup, Target } from './protocol.js'
-import type { Failure } from './score.js'
+import type { RpcError, ShoalNode } from '../../src/index.ts'
+import type { System } from './grid.ts'
+import type { Handler } from './handler.ts'
+import type { Setup, Target } from './protocol.ts'
+import type { Failure } from './score.ts'
 
 export interface Server {
   readonly address: string
@@ -31,7 +31,7 @@ interface Implementation {
 const CONNECT_TIMEOUT_MS = 30_000
 
 async function startNode({ library, cluster, profile, seeds, name }: Setup): Promise<ShoalNode> {
-  const { createNode } = (await import(pathToFileURL(library).href)) as typeof import('../../src/index.js')
+  const { createNode } = (await import(pathToFileURL(library).href)) as typeof import('../../src/index.ts')
   return createNode({ cluster, profile, seeds, name, bind: '127.0.0.1:0' })
 }
 

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { cp, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { linkPinnedPackages } from '../../harness/releases.js'
+import { linkPinnedPackages } from '../../harness/releases.ts'
 
 /** The path of the main entry point, for each way to load it. */
 export type Build = Readonly<Record<'import' | 'require', string>>
@@ -12,7 +12,7 @@ const ROOT = resolve(import.meta.dirname, '../..')
 const INPUTS = ['src', 'scripts', 'package.json', 'tsconfig.json', 'tsup.config.ts']
 /** Leaves out the type declarations and the CLI, which no measurement loads. */
 const LIBRARY_CONFIG = `
-import config from './tsup.config.js'
+import config from './tsup.config.ts'
 const builds = [config].flat().filter(({ entry, dts }) => entry.index && !dts?.only)
 export default builds.map((options) => ({ ...options, dts: false }))
 `

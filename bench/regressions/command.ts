@@ -4,16 +4,16 @@
  */
 import { randomBytes } from 'node:crypto'
 import { pathToFileURL } from 'node:url'
-import type { ProcessOwner } from '../../harness/process.js'
-import { commitOf, isInHistory } from '../../harness/releases.js'
-import { nodeProgram } from '../lib/call-peers.js'
-import { PeerProcesses } from '../lib/line-process.js'
-import { writeCertificates } from '../lib/peer-certificates.js'
-import { pinnableCore, pinnedTo } from '../lib/pinning.js'
-import { type Build, buildCommit, buildWorkingTree } from './build.js'
-import type { Measurement, Side } from './measurements.js'
-import { parseRegressionOptions, REGRESSIONS_HELP, type RegressionOptions } from './options.js'
-import { missedTargets, type Ratios, type Round, ratiosOf, renderRatios } from './ratios.js'
+import type { ProcessOwner } from '../../harness/process.ts'
+import { commitOf, isInHistory } from '../../harness/releases.ts'
+import { nodeProgram } from '../lib/call-peers.ts'
+import { PeerProcesses } from '../lib/line-process.ts'
+import { writeCertificates } from '../lib/peer-certificates.ts'
+import { pinnableCore, pinnedTo } from '../lib/pinning.ts'
+import { type Build, buildCommit, buildWorkingTree } from './build.ts'
+import type { Measurement, Side } from './measurements.ts'
+import { parseRegressionOptions, REGRESSIONS_HELP, type RegressionOptions } from './options.ts'
+import { missedTargets, type Ratios, type Round, ratiosOf, renderRatios } from './ratios.ts'
 
 type SideName = keyof Round
 type Sides = Record<SideName, Side>

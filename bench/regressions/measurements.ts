@@ -1,8 +1,8 @@
 /** Lists what `regressions` measures, and how each measurement takes one turn with one build of shoal. */
-import type { LineProcess } from '../lib/line-process.js'
-import { DOCUMENT_KINDS } from '../peers/documents.mjs'
-import { usedCpuUs } from '../scenarios/peer-calls.js'
-import type { Build } from './build.js'
+import type { LineProcess } from '../lib/line-process.ts'
+import { DOCUMENT_KINDS } from '../peers/documents.mjs.mts'
+import { usedCpuUs } from '../scenarios/peer-calls.ts'
+import type { Build } from './build.ts'
 
 /** One build of shoal, with a cluster name of its own. */
 export interface Side {

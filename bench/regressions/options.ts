@@ -1,8 +1,8 @@
 /** Parses and validates the command line of `npm run bench -- regressions`. */
 import { parseArgs } from 'node:util'
-import { LATEST_RELEASE, nameOf } from '../../harness/releases.js'
-import { DOCUMENTS, MEASUREMENTS, type Measurement } from './measurements.js'
-import { TARGETS_AGAINST } from './ratios.js'
+import { LATEST_RELEASE, nameOf } from '../../harness/releases.ts'
+import { DOCUMENTS, MEASUREMENTS, type Measurement } from './measurements.ts'
+import { TARGETS_AGAINST } from './ratios.ts'
 
 export interface RegressionOptions {
   /** A released version or a commit. */

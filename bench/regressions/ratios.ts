@@ -1,6 +1,6 @@
 /** Turns the CPU times of the rounds into ratios, judges them by the control, and renders the table. */
-import { quantile, summarize } from '../lib/statistics.js'
-import { formatNumber, renderTable } from '../lib/table.js'
+import { quantile, summarize } from '../lib/statistics.ts'
+import { formatNumber, renderTable } from '../lib/table.ts'
 
 /** The microseconds of CPU time for one operation in one round. `control` is a second run of the release. */
 export type Round = Readonly<Record<'tree' | 'release' | 'control', number>>

@@ -3,10 +3,10 @@
  * metric has regressed only if the whole interval lies beyond the margin. The margin allows for what repeats within one
  * run cannot show: the speed of a machine varies from minute to minute.
  */
-import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
-import { quantile } from '../lib/statistics.js'
-import { formatNumber, renderTable } from '../lib/table.js'
-import { type Better, type Metric, metricId, type Result } from './result.js'
+import { type Random, randomInt, seededRandom } from '../../src/base/random.ts'
+import { quantile } from '../lib/statistics.ts'
+import { formatNumber, renderTable } from '../lib/table.ts'
+import { type Better, type Metric, metricId, type Result } from './result.ts'
 
 export interface CompareOptions {
   /** The confidence level of each interval. */

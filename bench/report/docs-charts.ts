@@ -2,11 +2,11 @@
  * Draws the two charts of docs/benchmarks.md from results of the `peers` suite. Each chart is a standalone SVG file
  * with its own background, so that it is legible on both light and dark pages.
  */
-import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
-import { type Summary, summarize } from '../lib/statistics.js'
-import { labelOf, rounded } from './docs-tables.js'
-import { type MetricTable, type Result, tablesOf } from './result.js'
-import { escapeText } from './svg.js'
+import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.ts'
+import { type Summary, summarize } from '../lib/statistics.ts'
+import { labelOf, rounded } from './docs-tables.ts'
+import { type MetricTable, type Result, tablesOf } from './result.ts'
+import { escapeText } from './svg.ts'
 
 interface DocsChart {
   readonly file: string

@@ -2,11 +2,11 @@
  * Fills in the tables of the README and of docs/benchmarks.md that are measured in real time. The pages define the
  * rows, the columns and their wording. This file says which metric belongs in which cell.
  */
-import { FASTIFY_ROWS } from '../lib/gateway-rows.js'
-import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
-import { type Summary, summarize } from '../lib/statistics.js'
-import { DOCUMENT_KINDS } from '../peers/documents.mjs'
-import { metricId, type Result } from './result.js'
+import { FASTIFY_ROWS } from '../lib/gateway-rows.ts'
+import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.ts'
+import { type Summary, summarize } from '../lib/statistics.ts'
+import { DOCUMENT_KINDS } from '../peers/documents.mjs.mts'
+import { metricId, type Result } from './result.ts'
 
 export const DOCS_PAGES = ['README.md', 'docs/benchmarks.md'] as const
 type Page = (typeof DOCS_PAGES)[number]

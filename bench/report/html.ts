@@ -2,10 +2,10 @@
  * Renders a result as a self-contained HTML page. It opens with the summary, followed by the charts, tables and notes of
  * each suite. The page has no scripts or external resources.
  */
-import { type Result, type SuiteReport, tablesOf } from './result.js'
-import { SUMMARY_HEAD, summaryOf } from './summary.js'
-import { escapeText, renderChart } from './svg.js'
-import { gridOf, headline } from './terminal.js'
+import { type Result, type SuiteReport, tablesOf } from './result.ts'
+import { SUMMARY_HEAD, summaryOf } from './summary.ts'
+import { escapeText, renderChart } from './svg.ts'
+import { gridOf, headline } from './terminal.ts'
 
 const STYLE = `
 :root { color-scheme: light dark; --ink: #1c1c1c; --paper: #fff; --faint: #d8d8d8; --bad: #b00020 }

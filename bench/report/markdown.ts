@@ -1,7 +1,7 @@
 /** Renders a result as Markdown tables, for the README and the docs. */
-import { type Result, tablesOf } from './result.js'
-import { SUMMARY_HEAD, summaryOf } from './summary.js'
-import { gridOf, headline } from './terminal.js'
+import { type Result, tablesOf } from './result.ts'
+import { SUMMARY_HEAD, summaryOf } from './summary.ts'
+import { gridOf, headline } from './terminal.ts'
 
 export function renderMarkdown(result: Result): string {
   const tables = result.suites.flatMap(({ name, ownTables, notes }) =>

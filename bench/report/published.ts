@@ -2,7 +2,7 @@
  * Serializes the copy of a result that is committed beside the charts. The copy keeps every sample. It omits free text,
  * because error messages and options can contain the paths, users and hosts of the machine.
  */
-import type { Result } from './result.js'
+import type { Result } from './result.ts'
 
 /** Matches the notes in which the `peers` suite lists the versions of the other systems. */
 const VERSION_NOTE = /^\* [\w-]+: /

@@ -3,7 +3,7 @@
  * under `figures`) is one table cell with one value per repeat. The version increases whenever an older reader would
  * misread a newer file.
  */
-import type { Environment } from '../lib/environment.js'
+import type { Environment } from '../lib/environment.ts'
 
 export const RESULT_FORMAT = 'shoal-bench'
 export const RESULT_VERSION = 1

@@ -1,7 +1,7 @@
 /** Builds the one-screen summary of a run. The terminal, HTML and Markdown reports all show these lines. */
-import { summarize } from '../lib/statistics.js'
-import { formatNumber } from '../lib/table.js'
-import { type Metric, type Result, SUMMARY_COLUMN } from './result.js'
+import { summarize } from '../lib/statistics.ts'
+import { formatNumber } from '../lib/table.ts'
+import { type Metric, type Result, SUMMARY_COLUMN } from './result.ts'
 
 export const SUMMARY_HEAD: readonly string[] = ['Summary', 'median', 'min', 'max', 'n']
 

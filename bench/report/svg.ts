@@ -1,6 +1,6 @@
 /** Renders line and bar charts as inline SVG, with axes at round values and a legend below. */
-import { formatNumber } from '../lib/table.js'
-import type { Axis, Chart, Line } from './result.js'
+import { formatNumber } from '../lib/table.ts'
+import type { Axis, Chart, Line } from './result.ts'
 
 const SIZE = { width: 720, height: 360, left: 64, right: 16, top: 12, bottom: 48 } as const
 const PLOT = {

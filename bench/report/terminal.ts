@@ -1,8 +1,8 @@
 /** Renders a result as text for a terminal. The tables and notes of each suite come first, and the summary comes last. */
-import { summarize } from '../lib/statistics.js'
-import { formatNumber, renderTable } from '../lib/table.js'
-import { type Metric, type MetricTable, preliminaryReason, type Result, tablesOf } from './result.js'
-import { SUMMARY_HEAD, summaryOf } from './summary.js'
+import { summarize } from '../lib/statistics.ts'
+import { formatNumber, renderTable } from '../lib/table.ts'
+import { type Metric, type MetricTable, preliminaryReason, type Result, tablesOf } from './result.ts'
+import { SUMMARY_HEAD, summaryOf } from './summary.ts'
 
 export function renderTerminal(result: Result): string {
   const blocks = result.suites.flatMap(({ name, seconds, complete, notes, ownTables }) => [

@@ -2,10 +2,10 @@
  * Simulates load balancing in virtual time, with real nodes whose instances differ in speed, health, age, load or zone.
  * Each instance handles a few calls at a time and queues the rest, like a connection pool.
  */
-import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
-import type { SelectionPolicy } from '../../src/base/service-types.js'
-import type { CallCbOptions, ShoalNode } from '../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
+import { type Random, randomInt, seededRandom } from '../../src/base/random.ts'
+import type { SelectionPolicy } from '../../src/base/service-types.ts'
+import type { CallCbOptions, ShoalNode } from '../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.ts'
 
 export const SITUATIONS = [
   'one slow',

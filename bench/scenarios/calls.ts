@@ -2,9 +2,9 @@
  * Measures calls between real processes: closed loops, failover from an instance that has just failed, and open loops
  * during faults. Every round runs all closed loops, so that drift in the machine's speed affects them equally.
  */
-import { type ClusterParts, ProcessCluster } from '../lib/cluster.js'
-import type { CallShape, ClosedLoad, Latencies, SingleCall } from '../lib/protocol.js'
-import type { Worker } from '../lib/worker-process.js'
+import { type ClusterParts, ProcessCluster } from '../lib/cluster.ts'
+import type { CallShape, ClosedLoad, Latencies, SingleCall } from '../lib/protocol.ts'
+import type { Worker } from '../lib/worker-process.ts'
 
 export interface CallsOptions {
   readonly rounds: number

@@ -3,13 +3,13 @@
  * all gossip queues are empty, so that it cannot piggyback on the packets of an earlier event. Times are taken on the
  * machine's monotonic clock, from just before the action until the event fires in the observer's process.
  */
-import { realisticServices } from '../../harness/realistic-services.js'
-import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
-import { machineMs } from '../lib/clock.js'
-import type { ProcessCluster, ProcessSettings } from '../lib/cluster.js'
-import type { Times } from '../lib/propagation.js'
-import type { ServiceChange, Usage } from '../lib/protocol.js'
-import type { Worker } from '../lib/worker-process.js'
+import { realisticServices } from '../../harness/realistic-services.ts'
+import { type Random, randomInt, seededRandom } from '../../src/base/random.ts'
+import { machineMs } from '../lib/clock.ts'
+import type { ProcessCluster, ProcessSettings } from '../lib/cluster.ts'
+import type { Times } from '../lib/propagation.ts'
+import type { ServiceChange, Usage } from '../lib/protocol.ts'
+import type { Worker } from '../lib/worker-process.ts'
 
 export interface ConvergenceSink {
   readonly step: (what: string) => void

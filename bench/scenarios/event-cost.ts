@@ -2,13 +2,13 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { NATS_NEEDS, nodeProgram } from '../lib/call-peers.js'
-import { type Launch, type LineProcess, PeerProcesses } from '../lib/line-process.js'
-import { prepare } from '../lib/peer-requirements.js'
-import { pinnableCore, pinnedTo } from '../lib/pinning.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench } from '../lib/suite.js'
-import { formatNumber } from '../lib/table.js'
+import { NATS_NEEDS, nodeProgram } from '../lib/call-peers.ts'
+import { type Launch, type LineProcess, PeerProcesses } from '../lib/line-process.ts'
+import { prepare } from '../lib/peer-requirements.ts'
+import { pinnableCore, pinnedTo } from '../lib/pinning.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench } from '../lib/suite.ts'
+import { formatNumber } from '../lib/table.ts'
 
 interface System {
   readonly name: string

@@ -8,16 +8,16 @@ import {
   realisticService,
   realisticServices,
   SERVICES_PER_PROCESS_MAX,
-} from '../../harness/realistic-services.js'
-import { Cluster } from '../../harness/sim/cluster.js'
-import type { Observation } from '../../harness/sim/observation.js'
-import type { HostPort } from '../../src/base/address.js'
-import { EMPTY_BYTES } from '../../src/base/bytes.js'
-import { seededRandom, shuffle } from '../../src/base/random.js'
-import { Envelope } from '../../src/membership/net/envelope.js'
-import { encodePushPull } from '../../src/membership/wire/encode.js'
-import type { PushNodeState } from '../../src/membership/wire/messages.js'
-import type { Times } from '../lib/propagation.js'
+} from '../../harness/realistic-services.ts'
+import { Cluster } from '../../harness/sim/cluster.ts'
+import type { Observation } from '../../harness/sim/observation.ts'
+import type { HostPort } from '../../src/base/address.ts'
+import { EMPTY_BYTES } from '../../src/base/bytes.ts'
+import { seededRandom, shuffle } from '../../src/base/random.ts'
+import { Envelope } from '../../src/membership/net/envelope.ts'
+import { encodePushPull } from '../../src/membership/wire/encode.ts'
+import type { PushNodeState } from '../../src/membership/wire/messages.ts'
+import type { Times } from '../lib/propagation.ts'
 
 export interface GrowthRun {
   readonly nodes: number

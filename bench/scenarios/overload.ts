@@ -3,13 +3,13 @@
  * instance processes and a new service name, so that it inherits neither a backlog nor anything that was learned.
  */
 
-import type { ProcessOwner } from '../../harness/process.js'
-import { machineMs } from '../lib/clock.js'
-import type { Profile } from '../lib/options.js'
-import { Worker } from '../lib/worker-process.js'
-import type { Cell, System, Timing } from '../overload/grid.js'
-import type { OverloadRequests, Setup, Target } from '../overload/protocol.js'
-import { type Score, scoreCalls } from '../overload/score.js'
+import type { ProcessOwner } from '../../harness/process.ts'
+import { machineMs } from '../lib/clock.ts'
+import type { Profile } from '../lib/options.ts'
+import { Worker } from '../lib/worker-process.ts'
+import type { Cell, System, Timing } from '../overload/grid.ts'
+import type { OverloadRequests, Setup, Target } from '../overload/protocol.ts'
+import { type Score, scoreCalls } from '../overload/score.ts'
 
 export interface OverloadParts {
   /** The bundled worker. */

@@ -3,12 +3,12 @@
  * two hosts are partitioned until each half has declared the other half dead, and the partition is healed. The hosts
  * are network namespaces, which requires root.
  */
-import { SwitchedHosts } from '../../harness/switched-hosts.js'
-import { machineMs } from '../lib/clock.js'
-import { type ClusterParts, ProcessCluster } from '../lib/cluster.js'
-import type { Times } from '../lib/propagation.js'
-import type { Worker } from '../lib/worker-process.js'
-import { type ConvergenceSink, type Limits, measureEvent, observe, SETTLED_MS, since } from './convergence.js'
+import { SwitchedHosts } from '../../harness/switched-hosts.ts'
+import { machineMs } from '../lib/clock.ts'
+import { type ClusterParts, ProcessCluster } from '../lib/cluster.ts'
+import type { Times } from '../lib/propagation.ts'
+import type { Worker } from '../lib/worker-process.ts'
+import { type ConvergenceSink, type Limits, measureEvent, observe, SETTLED_MS, since } from './convergence.ts'
 
 const LIMIT_MS = 120_000
 

@@ -3,10 +3,10 @@
  * then take short turns in a rotating order, so that the values in a ratio are measured within seconds of each other.
  * Only the turns of the first round are further apart, because each of them begins with a second warm-up.
  */
-import type { CallPeer } from '../lib/call-peers.js'
-import type { Launch, LineProcess, PeerProcesses, Report } from '../lib/line-process.js'
-import { CALL_PARTS, type CallMeasurement, type CallPartName, type Column } from '../lib/peer-measurements.js'
-import { pinnedTo } from '../lib/pinning.js'
+import type { CallPeer } from '../lib/call-peers.ts'
+import type { Launch, LineProcess, PeerProcesses, Report } from '../lib/line-process.ts'
+import { CALL_PARTS, type CallMeasurement, type CallPartName, type Column } from '../lib/peer-measurements.ts'
+import { pinnedTo } from '../lib/pinning.ts'
 
 export interface PeerCallSample {
   readonly peer: string

@@ -3,11 +3,11 @@
  * long all nodes take to learn of a join, a leave, a kill and the loss of hosts, and counts false deaths.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { SwitchedHosts } from '../../harness/switched-hosts.js'
-import { seededRandom } from '../../src/base/random.js'
-import type { PeerProcesses } from '../lib/line-process.js'
-import type { MemberPeer } from '../lib/member-peers.js'
-import { type MembershipSink, PeerCluster } from '../lib/peer-cluster.js'
+import { SwitchedHosts } from '../../harness/switched-hosts.ts'
+import { seededRandom } from '../../src/base/random.ts'
+import type { PeerProcesses } from '../lib/line-process.ts'
+import type { MemberPeer } from '../lib/member-peers.ts'
+import { type MembershipSink, PeerCluster } from '../lib/peer-cluster.ts'
 
 interface Rounds {
   readonly nodes: number

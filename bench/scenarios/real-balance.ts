@@ -3,10 +3,10 @@
  * one instance is blocked most of the time. The order of the policies rotates each round, so that drift in the
  * machine's speed favours no policy.
  */
-import type { SelectionPolicy } from '../../src/base/service-types.js'
-import { ProcessCluster } from '../lib/cluster.js'
-import type { ClosedLoad } from '../lib/protocol.js'
-import type { Bench } from '../lib/suite.js'
+import type { SelectionPolicy } from '../../src/base/service-types.ts'
+import { ProcessCluster } from '../lib/cluster.ts'
+import type { ClosedLoad } from '../lib/protocol.ts'
+import type { Bench } from '../lib/suite.ts'
 
 const CALLEES = 3
 const STALL = { blockedMs: 280, periodMs: 300 }

@@ -2,13 +2,13 @@
  * The `balance` suite. It compares the selection policies on services whose instances differ, in virtual time and in
  * one scenario with real processes.
  */
-import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
-import type { Job } from '../lib/job.js'
-import { type BenchOptions, seedsOr } from '../lib/options.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import { type BalanceMetrics, POLICIES, type Policy, SITUATIONS, type Situation } from '../scenarios/balance.js'
-import { runRealBalance } from '../scenarios/real-balance.js'
+import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.ts'
+import type { Job } from '../lib/job.ts'
+import { type BenchOptions, seedsOr } from '../lib/options.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import { type BalanceMetrics, POLICIES, type Policy, SITUATIONS, type Situation } from '../scenarios/balance.ts'
+import { runRealBalance } from '../scenarios/real-balance.ts'
 
 export const balanceSuite: Suite = {
   name: 'balance',

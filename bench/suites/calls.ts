@@ -1,11 +1,11 @@
 /** The `calls` suite. It reports the latency and throughput of calls, with and without faults, as tables and charts. */
-import type { ClusterParts } from '../lib/cluster.js'
-import { repeatsOr } from '../lib/options.js'
-import type { Latencies } from '../lib/protocol.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import type { Line } from '../report/result.js'
-import { type CallsOptions, CLOSED_ROWS, type ClosedRow, OPEN_RATE, runCalls } from '../scenarios/calls.js'
+import type { ClusterParts } from '../lib/cluster.ts'
+import { repeatsOr } from '../lib/options.ts'
+import type { Latencies } from '../lib/protocol.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import type { Line } from '../report/result.ts'
+import { type CallsOptions, CLOSED_ROWS, type ClosedRow, OPEN_RATE, runCalls } from '../scenarios/calls.ts'
 
 export const callsSuite: Suite = {
   name: 'calls',

@@ -3,14 +3,14 @@
  * event costs a process.
  */
 
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { seededRandom } from '../../src/base/random.js'
-import { type ClusterParts, ProcessCluster } from '../lib/cluster.js'
-import { repeatsOr } from '../lib/options.js'
-import { PropagationTimes } from '../lib/propagation.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import * as scenario from '../scenarios/convergence.js'
-import { runPartition } from '../scenarios/partition.js'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { seededRandom } from '../../src/base/random.ts'
+import { type ClusterParts, ProcessCluster } from '../lib/cluster.ts'
+import { repeatsOr } from '../lib/options.ts'
+import { PropagationTimes } from '../lib/propagation.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import * as scenario from '../scenarios/convergence.ts'
+import { runPartition } from '../scenarios/partition.ts'
 
 const UPDATE_ROWS = [
   'cold start: sees all',

@@ -2,11 +2,11 @@
  * The `events` suite. It compares the CPU time of an event with NATS. Then one process publishes to a thousand
  * subscribers in four other processes, and the suite measures latency and throughput.
  */
-import { ProcessCluster } from '../lib/cluster.js'
-import type { EventLoad } from '../lib/protocol.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import type { Worker } from '../lib/worker-process.js'
-import { compareEventCost } from '../scenarios/event-cost.js'
+import { ProcessCluster } from '../lib/cluster.ts'
+import type { EventLoad } from '../lib/protocol.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import type { Worker } from '../lib/worker-process.ts'
+import { compareEventCost } from '../scenarios/event-cost.ts'
 
 const PROCESSES = 4
 const SUBSCRIBERS = 1_000

@@ -5,14 +5,14 @@
  * other load on the machine affects them equally.
  */
 
-import type { ManagedProcess } from '../../harness/process.js'
-import { FASTIFY_ROWS, type FastifyRow } from '../lib/gateway-rows.js'
-import { getRequest, type HttpLoad, jsonRequest, sendLoad } from '../lib/http-load.js'
-import { type BenchOptions, pairsOf } from '../lib/options.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import type { GatewayRequests } from '../workers/gateway.js'
-import type { RoutesRequests } from '../workers/gateway-routes.js'
+import type { ManagedProcess } from '../../harness/process.ts'
+import { FASTIFY_ROWS, type FastifyRow } from '../lib/gateway-rows.ts'
+import { getRequest, type HttpLoad, jsonRequest, sendLoad } from '../lib/http-load.ts'
+import { type BenchOptions, pairsOf } from '../lib/options.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import type { GatewayRequests } from '../workers/gateway.ts'
+import type { RoutesRequests } from '../workers/gateway-routes.ts'
 
 const CONNECTIONS = 32
 const SMALL = { ending: '"loose"]}', connections: CONNECTIONS, requestsEach: 100 }

@@ -2,14 +2,14 @@
  * The `growth` suite. It simulates clusters of several sizes at several packet loss rates, and reports
  * convergence times and false deaths.
  */
-import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
-import type { Job } from '../lib/job.js'
-import { type BenchOptions, repeatsOr } from '../lib/options.js'
-import { PropagationTimes } from '../lib/propagation.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import type { Line } from '../report/result.js'
-import type { GrowthMetrics, GrowthRun } from '../scenarios/growth.js'
+import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.ts'
+import type { Job } from '../lib/job.ts'
+import { type BenchOptions, repeatsOr } from '../lib/options.ts'
+import { PropagationTimes } from '../lib/propagation.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import type { Line } from '../report/result.ts'
+import type { GrowthMetrics, GrowthRun } from '../scenarios/growth.ts'
 
 const LOSS_RATES = [0, 0.1, 0.25, 0.4]
 /** The approximate fraction of probes of a live node that fail at each loss rate, despite indirect and TCP probes. */

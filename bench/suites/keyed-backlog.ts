@@ -1,9 +1,9 @@
 /** The part of the `keyed` suite that measures how long a server needs for a backlog of due alarms, while it is called. */
-import { postgresStore } from '../../src/keyed/index.js'
-import type { Bench } from '../lib/suite.js'
-import type { StoreOptions, Workload } from '../workers/keyed.js'
-import type { Postgres } from './keyed-databases.js'
-import type { Pair } from './keyed-rounds.js'
+import { postgresStore } from '../../src/keyed/index.ts'
+import type { Bench } from '../lib/suite.ts'
+import type { StoreOptions, Workload } from '../workers/keyed.ts'
+import type { Postgres } from './keyed-databases.ts'
+import type { Pair } from './keyed-rounds.ts'
 
 const SIZES = {
   normal: { warmUp: 2_000, small: 10_000, large: 100_000, turnsWithoutBacklog: 40 },

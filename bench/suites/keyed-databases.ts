@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import pg from 'pg'
-import type { Bench } from '../lib/suite.js'
-import type { StoreKind } from '../workers/keyed.js'
+import type { Bench } from '../lib/suite.ts'
+import type { StoreKind } from '../workers/keyed.ts'
 
 export interface Database {
   readonly name: 'SQLite' | 'PostgreSQL'

@@ -1,9 +1,9 @@
 /** The part of the `keyed` suite that compares each store with a stateless handler on the same table. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Bench } from '../lib/suite.js'
-import type { Handler, Workload } from '../workers/keyed.js'
-import type { Database } from './keyed-databases.js'
-import { alternate, comparison, type Pair, planOf, withPairs } from './keyed-rounds.js'
+import type { Bench } from '../lib/suite.ts'
+import type { Handler, Workload } from '../workers/keyed.ts'
+import type { Database } from './keyed-databases.ts'
+import { alternate, comparison, type Pair, planOf, withPairs } from './keyed-rounds.ts'
 
 interface NamedWorkload extends Workload {
   readonly name: string

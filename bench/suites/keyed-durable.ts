@@ -1,9 +1,9 @@
 /** The part of the `keyed` suite that compares `updateOnce` and `emit` with the code that a user would write instead. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Bench } from '../lib/suite.js'
-import type { DurableRequests, Payment } from '../workers/durable.js'
-import type { Database } from './keyed-databases.js'
-import { alternate, comparison } from './keyed-rounds.js'
+import type { Bench } from '../lib/suite.ts'
+import type { DurableRequests, Payment } from '../workers/durable.ts'
+import type { Database } from './keyed-databases.ts'
+import { alternate, comparison } from './keyed-rounds.ts'
 
 /** With few keys, each key has a long history. With many, most keys get one payment in a turn. */
 const KEY_COUNTS = [100, 10_000] as const

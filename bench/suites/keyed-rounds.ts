@@ -1,8 +1,8 @@
 /** The processes, the alternating rounds and the ratios that all parts of the `keyed` suite use. */
-import type { ManagedProcess } from '../../harness/process.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench, Sample } from '../lib/suite.js'
-import type { KeyedRequests } from '../workers/keyed.js'
+import type { ManagedProcess } from '../../harness/process.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench, Sample } from '../lib/suite.ts'
+import type { KeyedRequests } from '../workers/keyed.ts'
 
 export interface Pair {
   readonly server: ManagedProcess<KeyedRequests>

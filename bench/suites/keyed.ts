@@ -3,13 +3,13 @@
  * and measures the cost of many keys and of many alarms. `bench/README.md` describes the method.
  */
 
-import type { Bench, Suite } from '../lib/suite.js'
-import type { Handler } from '../workers/keyed.js'
-import { BACKLOG_STEPS, measureBacklogs } from './keyed-backlog.js'
-import { openPostgres, openSqlite } from './keyed-databases.js'
-import { measureDocuments, WORKLOADS } from './keyed-documents.js'
-import { measureDurableUpdates } from './keyed-durable.js'
-import { alternate, comparison, type Pair, planOf, withPairs } from './keyed-rounds.js'
+import type { Bench, Suite } from '../lib/suite.ts'
+import type { Handler } from '../workers/keyed.ts'
+import { BACKLOG_STEPS, measureBacklogs } from './keyed-backlog.ts'
+import { openPostgres, openSqlite } from './keyed-databases.ts'
+import { measureDocuments, WORKLOADS } from './keyed-documents.ts'
+import { measureDurableUpdates } from './keyed-durable.ts'
+import { alternate, comparison, type Pair, planOf, withPairs } from './keyed-rounds.ts'
 
 const FEW_KEYS = 1_000
 const MANY_KEYS = 10_000

@@ -3,12 +3,12 @@
  * pods with a CPU limit that start, scale up or are replaced. It measures the convergence time and the traffic.
  */
 
-import { MASS_EVENTS, type MassEventRun } from '../../harness/sim/mass-start.js'
-import { POD_EVENTS, type PodEventRun } from '../../harness/sim/pod-events.js'
-import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.js'
-import { describeMassEvent, type Job } from '../lib/job.js'
-import { type BenchOptions, seedsOr } from '../lib/options.js'
-import type { Bench, Suite } from '../lib/suite.js'
+import { MASS_EVENTS, type MassEventRun } from '../../harness/sim/mass-start.ts'
+import { POD_EVENTS, type PodEventRun } from '../../harness/sim/pod-events.ts'
+import { type JobResults, resultsOf, runBenchJobs } from '../lib/bench-jobs.ts'
+import { describeMassEvent, type Job } from '../lib/job.ts'
+import { type BenchOptions, seedsOr } from '../lib/options.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
 
 const MACHINE_NOTE = `
 Rows with a speed: virtual time on one machine, which has one core per 50 nodes, and at least two. Every node provides one minimal service. Up to 100 nodes, every node also has 1 to 15 services of up to 80 methods. In larger clusters, 20 nodes have such services.

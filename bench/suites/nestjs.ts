@@ -3,11 +3,11 @@
  * transport has a client process and a server process, and the transports take turns.
  */
 
-import type { ManagedProcess } from '../../harness/process.js'
-import { pairsOf } from '../lib/options.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import type { NestRequests, NestTransport } from '../workers/nestjs.js'
+import type { ManagedProcess } from '../../harness/process.ts'
+import { pairsOf } from '../lib/options.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import type { NestRequests, NestTransport } from '../workers/nestjs.ts'
 
 /** V8 optimizes code by the number of times that it has run, so the warm-up is counted in requests. */
 const WARM_UP_REQUESTS = 50_000

@@ -1,6 +1,6 @@
 /** How much useful work a service does when it gets more calls than it can serve, and whether it recovers afterwards. */
-import { type BenchOptions, repeatsOr } from '../lib/options.js'
-import type { Bench, Suite } from '../lib/suite.js'
+import { type BenchOptions, repeatsOr } from '../lib/options.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
 import {
   type Batch,
   batchesOf,
@@ -10,10 +10,10 @@ import {
   type System,
   TIMEOUT_MS,
   timingOf,
-} from '../overload/grid.js'
-import { doubtsAbout, FINAL_WINDOW_MS, missedTargets, TARGETS } from '../overload/score.js'
-import type { Better } from '../report/result.js'
-import { type CellResult, OverloadCluster, type OverloadParts } from '../scenarios/overload.js'
+} from '../overload/grid.ts'
+import { doubtsAbout, FINAL_WINDOW_MS, missedTargets, TARGETS } from '../overload/score.ts'
+import type { Better } from '../report/result.ts'
+import { type CellResult, OverloadCluster, type OverloadParts } from '../scenarios/overload.ts'
 
 /** The cells that share their caller processes. */
 interface Group {

@@ -1,10 +1,10 @@
 /** Renders the notes and charts that explain the tables of the `peers` suite. */
-import type { CallPeer } from '../lib/call-peers.js'
-import { COLUMNS, type Column } from '../lib/peer-measurements.js'
-import { summarize } from '../lib/statistics.js'
-import { renderTable } from '../lib/table.js'
-import type { Chart } from '../report/result.js'
-import type { PeerCallSample } from '../scenarios/peer-calls.js'
+import type { CallPeer } from '../lib/call-peers.ts'
+import { COLUMNS, type Column } from '../lib/peer-measurements.ts'
+import { summarize } from '../lib/statistics.ts'
+import { renderTable } from '../lib/table.ts'
+import type { Chart } from '../report/result.ts'
+import type { PeerCallSample } from '../scenarios/peer-calls.ts'
 
 const FEATURES = ['format', 'validation', 'encryption', 'metrics', 'timeout', 'discovery'] as const
 

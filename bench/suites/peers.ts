@@ -4,24 +4,24 @@
  */
 import { randomBytes } from 'node:crypto'
 import { pathToFileURL } from 'node:url'
-import { CGROUPS_NEEDED, Cgroups, hasCgroups } from '../../harness/cgroup.js'
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { type CallPeer, callPeers } from '../lib/call-peers.js'
-import { PeerProcesses } from '../lib/line-process.js'
-import { type MemberPeer, memberPeers } from '../lib/member-peers.js'
-import { type BenchOptions, hasTimeBudget, pairsOf, ROUNDS_PER_PAIR, repeatsOr } from '../lib/options.js'
-import { writeCertificates } from '../lib/peer-certificates.js'
-import type { MembershipMeasurement, MembershipSink } from '../lib/peer-cluster.js'
-import { CALL_PARTS, type CallPartName } from '../lib/peer-measurements.js'
-import type { PartName } from '../lib/peer-options.js'
-import { prepare } from '../lib/peer-requirements.js'
-import { describeRatio, meetsTarget, RATIOS, ratioOf } from '../lib/peer-targets.js'
-import { pinnableCore } from '../lib/pinning.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import { formatNumber } from '../lib/table.js'
-import { type PeerCallSample, PeerCalls } from '../scenarios/peer-calls.js'
-import { runHostLoss, runPeerMembership } from '../scenarios/peer-membership.js'
+import { CGROUPS_NEEDED, Cgroups, hasCgroups } from '../../harness/cgroup.ts'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { type CallPeer, callPeers } from '../lib/call-peers.ts'
+import { PeerProcesses } from '../lib/line-process.ts'
+import { type MemberPeer, memberPeers } from '../lib/member-peers.ts'
+import { type BenchOptions, hasTimeBudget, pairsOf, ROUNDS_PER_PAIR, repeatsOr } from '../lib/options.ts'
+import { writeCertificates } from '../lib/peer-certificates.ts'
+import type { MembershipMeasurement, MembershipSink } from '../lib/peer-cluster.ts'
+import { CALL_PARTS, type CallPartName } from '../lib/peer-measurements.ts'
+import type { PartName } from '../lib/peer-options.ts'
+import { prepare } from '../lib/peer-requirements.ts'
+import { describeRatio, meetsTarget, RATIOS, ratioOf } from '../lib/peer-targets.ts'
+import { pinnableCore } from '../lib/pinning.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import { formatNumber } from '../lib/table.ts'
+import { type PeerCallSample, PeerCalls } from '../scenarios/peer-calls.ts'
+import { runHostLoss, runPeerMembership } from '../scenarios/peer-membership.ts'
 import {
   CONTAINER_FLAGS,
   CONTAINER_NOTE,
@@ -29,7 +29,7 @@ import {
   placementNote,
   productionCharts,
   productionNotes,
-} from './peers-report.js'
+} from './peers-report.ts'
 
 type Peer = CallPeer | MemberPeer
 

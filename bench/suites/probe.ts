@@ -2,20 +2,20 @@
  * Measures a running cluster. In each repeat, this process joins as an additional node, measures, and leaves. It runs
  * no service method: it calls a method that does not exist, which the callee rejects after a full round trip.
  */
-import { shuffle } from '../../src/base/random.js'
-import { ClusterPoller } from '../../src/cli/cluster-poller.js'
-import { IN_FLIGHT, measureCalls } from '../../src/cli/commands/bench.js'
-import { connectClient } from '../../src/cli/connect-client.js'
-import { joinAsProbe, POLLING, untilSeen, viewOf } from '../../src/cli/load/convergence.js'
-import type { Settings } from '../../src/cli/settings.js'
-import { formatNames, sanitize } from '../../src/cli/text.js'
-import type { ClusterClient } from '../../src/client/cluster-client.js'
-import { isRpcError, type Member, type ShoalNode } from '../../src/index.js'
-import { PROBE_METHOD } from '../../src/rpc/index.js'
-import { machineMs } from '../lib/clock.js'
-import type { Bench, Sample, Suite } from '../lib/suite.js'
-import { disagreements } from '../report/agreement.js'
-import { SUMMARY_COLUMN } from '../report/result.js'
+import { shuffle } from '../../src/base/random.ts'
+import { ClusterPoller } from '../../src/cli/cluster-poller.ts'
+import { IN_FLIGHT, measureCalls } from '../../src/cli/commands/bench.ts'
+import { connectClient } from '../../src/cli/connect-client.ts'
+import { joinAsProbe, POLLING, untilSeen, viewOf } from '../../src/cli/load/convergence.ts'
+import type { Settings } from '../../src/cli/settings.ts'
+import { formatNames, sanitize } from '../../src/cli/text.ts'
+import type { ClusterClient } from '../../src/client/cluster-client.ts'
+import { isRpcError, type Member, type ShoalNode } from '../../src/index.ts'
+import { PROBE_METHOD } from '../../src/rpc/index.ts'
+import { machineMs } from '../lib/clock.ts'
+import type { Bench, Sample, Suite } from '../lib/suite.ts'
+import { disagreements } from '../report/agreement.ts'
+import { SUMMARY_COLUMN } from '../report/result.ts'
 
 interface Probe {
   readonly bench: Bench

@@ -3,12 +3,12 @@
  * idle CPU and its memory. All times are CPU times, so the nodes of all sizes can idle side by side.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ManagedProcess } from '../../harness/process.js'
-import { FAKE_CLUSTER_NAME, FakeCluster } from '../lib/fake-cluster.js'
-import { repeatsOr, seedsOr } from '../lib/options.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import { NO_INSECURE_WARNING } from '../lib/worker-process.js'
-import type { SizingRequests } from '../workers/sizing.js'
+import type { ManagedProcess } from '../../harness/process.ts'
+import { FAKE_CLUSTER_NAME, FakeCluster } from '../lib/fake-cluster.ts'
+import { repeatsOr, seedsOr } from '../lib/options.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import { NO_INSECURE_WARNING } from '../lib/worker-process.ts'
+import type { SizingRequests } from '../workers/sizing.ts'
 
 const PLANS = {
   /** After a join, a node repeats its push/pull at doubling intervals. The idle period starts after the first five. */

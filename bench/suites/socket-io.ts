@@ -6,12 +6,12 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { Server } from 'socket.io'
-import type { ManagedProcess } from '../../harness/process.js'
-import { createNode, type ShoalNode } from '../../src/index.js'
-import { createAdapter } from '../../src/socket-io/index.js'
-import { machineMs } from '../lib/clock.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import type { SocketIoRequests } from '../workers/socket-io.js'
+import type { ManagedProcess } from '../../harness/process.ts'
+import { createNode, type ShoalNode } from '../../src/index.ts'
+import { createAdapter } from '../../src/socket-io/index.ts'
+import { machineMs } from '../lib/clock.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import type { SocketIoRequests } from '../workers/socket-io.ts'
 
 const SERVICE = 'shoal.socket.io.chat'
 const SIZES = [10, 100, 500]

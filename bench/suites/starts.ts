@@ -5,13 +5,13 @@
  */
 import { availableParallelism } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { machineMs } from '../lib/clock.js'
-import { type ClusterParts, ProcessCluster, type ProcessSettings } from '../lib/cluster.js'
-import type { Usage } from '../lib/protocol.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import { falseDeaths, observe, SETTLED_MS } from '../scenarios/convergence.js'
-import { runPartition } from '../scenarios/partition.js'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { machineMs } from '../lib/clock.ts'
+import { type ClusterParts, ProcessCluster, type ProcessSettings } from '../lib/cluster.ts'
+import type { Usage } from '../lib/protocol.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import { falseDeaths, observe, SETTLED_MS } from '../scenarios/convergence.ts'
+import { runPartition } from '../scenarios/partition.ts'
 
 interface Machine {
   readonly row: string

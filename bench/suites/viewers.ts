@@ -7,11 +7,11 @@ import { get, type IncomingMessage } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type { ViewersRequests } from '../../harness/viewers-program.js'
-import { PEERS_FOLDER, prepare } from '../lib/peer-requirements.js'
-import { summarize } from '../lib/statistics.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import type { Adapter, FeedRequests } from '../workers/viewers.js'
+import type { ViewersRequests } from '../../harness/viewers-program.ts'
+import { PEERS_FOLDER, prepare } from '../lib/peer-requirements.ts'
+import { summarize } from '../lib/statistics.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import type { Adapter, FeedRequests } from '../workers/viewers.ts'
 
 interface System {
   readonly name: string

@@ -1,8 +1,8 @@
 /** Checks the error rates of the benchmark comparison on hundreds of noisy samples. */
 import { describe, expect, it } from 'vitest'
-import { type Random, seededRandom } from '../../src/base/random.js'
-import { COMPARE_DEFAULTS, compareMetrics } from '../report/compare.js'
-import type { Metric } from '../report/result.js'
+import { type Random, seededRandom } from '../../src/base/random.ts'
+import { COMPARE_DEFAULTS, compareMetrics } from '../report/compare.ts'
+import type { Metric } from '../report/result.ts'
 
 const LATENCY: Metric = {
   suite: 'calls',

@@ -1,8 +1,8 @@
 /** Tests which differences between two benchmark results count as regressions. */
 import { describe, expect, it } from 'vitest'
-import { COMPARE_DEFAULTS, compareMetrics, compareResults, renderComparison } from '../report/compare.js'
-import { type Metric, metricId } from '../report/result.js'
-import { benchResult } from './sample-result.js'
+import { COMPARE_DEFAULTS, compareMetrics, compareResults, renderComparison } from '../report/compare.ts'
+import { type Metric, metricId } from '../report/result.ts'
+import { benchResult } from './sample-result.ts'
 
 const LATENCY: Metric = {
   suite: 'calls',

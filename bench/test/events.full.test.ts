@@ -1,12 +1,12 @@
 /** Runs the comparison of the benchmark suite `events` briefly, on real processes. Nothing here depends on speed. */
 import { spawnSync } from 'node:child_process'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { parseCommandLine } from '../lib/options.js'
-import { runSuites } from '../lib/run-suites.js'
-import type { Result } from '../report/result.js'
-import { compareEventCost } from '../scenarios/event-cost.js'
-import { eventsSuite } from '../suites/events.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { parseCommandLine } from '../lib/options.ts'
+import { runSuites } from '../lib/run-suites.ts'
+import type { Result } from '../report/result.ts'
+import { compareEventCost } from '../scenarios/event-cost.ts'
+import { eventsSuite } from '../suites/events.ts'
 
 async function run(): Promise<Result> {
   const command = parseCommandLine(['events', '--quick', '--repeats', '1'], ['events'], () => [])

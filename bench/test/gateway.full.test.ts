@@ -1,10 +1,10 @@
 /** Runs the comparison of the gateway with Fastify briefly, on real processes. Nothing here depends on speed. */
 import { expect, it, onTestFinished } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { FASTIFY_ROWS } from '../lib/gateway-rows.js'
-import { parseCommandLine } from '../lib/options.js'
-import { runSuites } from '../lib/run-suites.js'
-import { gatewaySuite } from '../suites/gateway.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { FASTIFY_ROWS } from '../lib/gateway-rows.ts'
+import { parseCommandLine } from '../lib/options.ts'
+import { runSuites } from '../lib/run-suites.ts'
+import { gatewaySuite } from '../suites/gateway.ts'
 
 it('the gateway suite gets correct responses from both servers, and reports their ratio for each row', async () => {
   const args = ['gateway', '--quick', '--repeats', '1', '--requests', FASTIFY_ROWS.map(({ name }) => name).join()]

@@ -1,7 +1,7 @@
 /** The options and targets of the `gateway` suite. */
 import { expect, it } from 'vitest'
-import { FASTIFY_ROWS, parseGatewayRows } from '../lib/gateway-rows.js'
-import { missedTargets } from '../suites/gateway.js'
+import { FASTIFY_ROWS, parseGatewayRows } from '../lib/gateway-rows.ts'
+import { missedTargets } from '../suites/gateway.ts'
 
 it('--requests selects rows by name, and refuses an unknown name', () => {
   expect(parseGatewayRows(undefined)).toEqual(['dates', 'stream', 'post', 'get', 'upload', 'remote'])

@@ -1,6 +1,6 @@
 /** Tests the scenario of the `growth` suite on a small simulated cluster. */
 import { expect, it } from 'vitest'
-import { runGrowth } from '../scenarios/growth.js'
+import { runGrowth } from '../scenarios/growth.ts'
 
 it('times the loss of a third of the hosts for each survivor, and does not count the lost hosts as false deaths', () => {
   const parts = { lifeCycles: 0, kills: 0, failureDetection: true, partition: false, coldStart: false }

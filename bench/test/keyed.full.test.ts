@@ -1,11 +1,11 @@
 /** Runs the benchmark suite `keyed` briefly, on real processes. Nothing here depends on speed. */
 import pg from 'pg'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { parseCommandLine } from '../lib/options.js'
-import { runSuites } from '../lib/run-suites.js'
-import { type Result, tablesOf } from '../report/result.js'
-import { keyedSuite } from '../suites/keyed.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { parseCommandLine } from '../lib/options.ts'
+import { runSuites } from '../lib/run-suites.ts'
+import { type Result, tablesOf } from '../report/result.ts'
+import { keyedSuite } from '../suites/keyed.ts'
 
 async function run(url: string): Promise<Result> {
   vi.stubEnv('DATABASE_URL', url)

@@ -1,8 +1,8 @@
 /** Tests how the load generators count and time calls, on a fake clock. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import type { ShoalNode } from '../../src/index.js'
-import { runClosed, runOpen } from '../lib/load.js'
-import type { Latencies } from '../lib/protocol.js'
+import type { ShoalNode } from '../../src/index.ts'
+import { runClosed, runOpen } from '../lib/load.ts'
+import type { Latencies } from '../lib/protocol.ts'
 
 const STALL_MS = 200
 

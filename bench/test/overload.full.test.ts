@@ -1,9 +1,9 @@
 /** One cell of the benchmark suite `overload` for each system, on real processes. Nothing here depends on speed. */
 import { expect, it } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { parseCommandLine } from '../lib/options.js'
-import { runSuites } from '../lib/run-suites.js'
-import { overloadSuite } from '../suites/overload.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { parseCommandLine } from '../lib/options.ts'
+import { runSuites } from '../lib/run-suites.ts'
+import { overloadSuite } from '../suites/overload.ts'
 
 it('the overload suite runs only the selected cell of each system and accounts for every call', async () => {
   const args = ['overload', '--handler', 'pool', '--load', '2', '--callers', '2', '--instances', '1']

@@ -1,9 +1,9 @@
 /** The parts of the benchmark suite `overload` that need no processes: scoring, arrivals and the selection of cells. */
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../src/base/random.js'
-import { batchesOf, parseOverloadOptions, type Timing, timingOf } from '../overload/grid.js'
-import { poissonArrivals } from '../overload/open-loop.js'
-import { type CallRecord, doubtsAbout, missedTargets, scoreCalls } from '../overload/score.js'
+import { seededRandom } from '../../src/base/random.ts'
+import { batchesOf, parseOverloadOptions, type Timing, timingOf } from '../overload/grid.ts'
+import { poissonArrivals } from '../overload/open-loop.ts'
+import { type CallRecord, doubtsAbout, missedTargets, scoreCalls } from '../overload/score.ts'
 
 const TIMING: Timing = { timeoutMs: 1_000, dropAt: 5_000, recoveredAt: 8_000, endAt: 10_000 }
 

@@ -1,8 +1,8 @@
 /** Tests the warm-up and the turns of a comparison of calls, with programs that answer at once. */
 import { expect, it } from 'vitest'
-import type { CallPeer } from '../lib/call-peers.js'
-import type { Launch, PeerProcesses, Report } from '../lib/line-process.js'
-import { PeerCalls } from '../scenarios/peer-calls.js'
+import type { CallPeer } from '../lib/call-peers.ts'
+import type { Launch, PeerProcesses, Report } from '../lib/line-process.ts'
+import { PeerCalls } from '../scenarios/peer-calls.ts'
 
 /** `answers` gives each peer's reply to every measurement. */
 async function compare(answers: Readonly<Record<string, Report>>) {

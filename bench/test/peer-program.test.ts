@@ -2,9 +2,9 @@
 
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { PeerProcesses } from '../lib/line-process.js'
-import { PEERS_FOLDER } from '../lib/peer-requirements.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { PeerProcesses } from '../lib/line-process.ts'
+import { PEERS_FOLDER } from '../lib/peer-requirements.ts'
 
 const owner = new PeerProcesses(new ProcessOwner())
 const RAW = { command: process.execPath, args: [join(PEERS_FOLDER, 'raw/raw.mjs')] }

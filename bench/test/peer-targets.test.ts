@@ -1,10 +1,10 @@
 /** Tests how shoal is compared with its peers, using made-up measurements. */
 import { describe, expect, it } from 'vitest'
-import { callPeers } from '../lib/call-peers.js'
-import { CALL_PARTS, COLUMNS, type Column } from '../lib/peer-measurements.js'
-import { parsePeerOptions } from '../lib/peer-options.js'
-import { describeRatio, meetsTarget, RATIOS, type Ratio, ratioOf } from '../lib/peer-targets.js'
-import type { PeerCallSample } from '../scenarios/peer-calls.js'
+import { callPeers } from '../lib/call-peers.ts'
+import { CALL_PARTS, COLUMNS, type Column } from '../lib/peer-measurements.ts'
+import { parsePeerOptions } from '../lib/peer-options.ts'
+import { describeRatio, meetsTarget, RATIOS, type Ratio, ratioOf } from '../lib/peer-targets.ts'
+import type { PeerCallSample } from '../scenarios/peer-calls.ts'
 
 function sample(peer: string, column: Column, value: number): PeerCallSample {
   return { peer, column, value }

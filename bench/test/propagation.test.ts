@@ -1,7 +1,7 @@
 /** Tests how observation times become table rows and curves. */
 import { expect, it } from 'vitest'
-import { PropagationTimes } from '../lib/propagation.js'
-import type { Bench, Sample } from '../lib/suite.js'
+import { PropagationTimes } from '../lib/propagation.ts'
+import type { Bench, Sample } from '../lib/suite.ts'
 
 function bench(): { readonly bench: Bench; readonly values: Sample[]; readonly misses: string[] } {
   const values: Sample[] = []

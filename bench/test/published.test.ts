@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { readFinalResult } from '../lib/output.js'
-import { withCurrentTables } from '../report/docs-tables.js'
-import { publishedJson } from '../report/published.js'
-import { type Metric, parseResult, type Result } from '../report/result.js'
-import { benchResult } from './sample-result.js'
+import { readFinalResult } from '../lib/output.ts'
+import { withCurrentTables } from '../report/docs-tables.ts'
+import { publishedJson } from '../report/published.ts'
+import { type Metric, parseResult, type Result } from '../report/result.ts'
+import { benchResult } from './sample-result.ts'
 
 const MEMBER_PEERS = ['shoal, lan', 'swim-js, probe each 100 ms', 'swim-js, probe each 1 s', 'memberlist, LAN']
 const FIGURES = MEMBER_PEERS.flatMap((row, i) =>

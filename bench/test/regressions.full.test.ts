@@ -1,9 +1,9 @@
 /** Runs `npm run bench -- regressions` with real processes. */
 import { expect, it, onTestFinished } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { isInHistory, LATEST_RELEASE } from '../../harness/releases.js'
-import { runRegressions } from '../regressions/command.js'
-import type { Ratios } from '../regressions/ratios.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { isInHistory, LATEST_RELEASE } from '../../harness/releases.ts'
+import { runRegressions } from '../regressions/command.ts'
+import type { Ratios } from '../regressions/ratios.ts'
 
 const NAMES = ['production', 'keyed', 'narrow-rows', 'event', 'local-commonjs', 'join']
 

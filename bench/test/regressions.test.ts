@@ -1,8 +1,8 @@
 /** Tests the verdicts and the usage errors of `npm run bench -- regressions`. */
 import { expect, it } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { runRegressions } from '../regressions/command.js'
-import { missedTargets, ratiosOf } from '../regressions/ratios.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { runRegressions } from '../regressions/command.ts'
+import { missedTargets, ratiosOf } from '../regressions/ratios.ts'
 
 /** The machine's speed differs between the rounds, and one turn of the control is disturbed. */
 function roundsWith(ratio: number) {

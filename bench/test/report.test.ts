@@ -1,13 +1,13 @@
 /** Tests the text, Markdown and HTML reports of a benchmark result. */
 import { describe, expect, it } from 'vitest'
-import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.js'
-import { disagreements } from '../report/agreement.js'
-import { docsCharts } from '../report/docs-charts.js'
-import { emptyCharts, renderHtml } from '../report/html.js'
-import { renderMarkdown } from '../report/markdown.js'
-import { type Chart, type Metric, parseResult, SUMMARY_COLUMN } from '../report/result.js'
-import { renderTerminal } from '../report/terminal.js'
-import { benchResult } from './sample-result.js'
+import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.ts'
+import { disagreements } from '../report/agreement.ts'
+import { docsCharts } from '../report/docs-charts.ts'
+import { emptyCharts, renderHtml } from '../report/html.ts'
+import { renderMarkdown } from '../report/markdown.ts'
+import { type Chart, type Metric, parseResult, SUMMARY_COLUMN } from '../report/result.ts'
+import { renderTerminal } from '../report/terminal.ts'
+import { benchResult } from './sample-result.ts'
 
 const KEY = { suite: 'calls', table: 'Paths', row: 'remote', better: 'lower' } as const
 const FIGURES: Metric[] = [

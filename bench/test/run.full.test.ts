@@ -7,13 +7,13 @@ import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { createNode } from '../../src/index.js'
-import { type Result, tablesOf } from '../report/result.js'
-import { summaryOf } from '../report/summary.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { createNode } from '../../src/index.ts'
+import { type Result, tablesOf } from '../report/result.ts'
+import { summaryOf } from '../report/summary.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
-const RUN = ['--import', 'tsx', 'bench/run.ts']
+const RUN = ['bench/run.ts']
 interface Ran {
   readonly code: number
   readonly stdout: string

@@ -1,5 +1,5 @@
 /** Builds a benchmark result for tests, with defaults for the fields that a test omits. */
-import { RESULT_FORMAT, RESULT_VERSION, type Result } from '../report/result.js'
+import { RESULT_FORMAT, RESULT_VERSION, type Result } from '../report/result.ts'
 
 export function benchResult({ unitMs = 130, ...parts }: Partial<Result> & { readonly unitMs?: number }): Result {
   const suites = [...new Set([...(parts.figures ?? []), ...(parts.charts ?? [])].map(({ suite }) => suite))]

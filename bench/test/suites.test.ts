@@ -1,10 +1,10 @@
 /** Tests the suite runner and the command line parser. */
 import { expect, it } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { type BenchOptions, hasTimeBudget, parseCommandLine, seedsOr } from '../lib/options.js'
-import { runSuites } from '../lib/run-suites.js'
-import type { Bench, Suite } from '../lib/suite.js'
-import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from '../suites/catalog.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { type BenchOptions, hasTimeBudget, parseCommandLine, seedsOr } from '../lib/options.ts'
+import { runSuites } from '../lib/run-suites.ts'
+import type { Bench, Suite } from '../lib/suite.ts'
+import { DEFAULT_SUITE, helpText, SUITE_NAMES, suitesNamed, unusedFlags } from '../suites/catalog.ts'
 
 const CELL = { table: 't', row: 'r', column: 'c', unit: 'ms', better: 'lower' } as const
 

@@ -2,10 +2,10 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { PeerProcesses } from '../lib/line-process.js'
-import { PEERS_FOLDER } from '../lib/peer-requirements.js'
-import { UNIQUE_KIND } from '../peers/documents.mjs'
+import { ProcessOwner } from '../../harness/process.ts'
+import { PeerProcesses } from '../lib/line-process.ts'
+import { PEERS_FOLDER } from '../lib/peer-requirements.ts'
+import { UNIQUE_KIND } from '../peers/documents.mjs.mts'
 
 /** This peer fails a call that has a key of an earlier call. */
 const PEER = `

@@ -1,11 +1,11 @@
 /** Runs the benchmark suite `viewers` briefly, on real processes. Nothing here depends on speed. */
 import { spawnSync } from 'node:child_process'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { parseCommandLine } from '../lib/options.js'
-import { runSuites } from '../lib/run-suites.js'
-import type { Result } from '../report/result.js'
-import { viewersSuite } from '../suites/viewers.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { parseCommandLine } from '../lib/options.ts'
+import { runSuites } from '../lib/run-suites.ts'
+import type { Result } from '../report/result.ts'
+import { viewersSuite } from '../suites/viewers.ts'
 
 async function run(): Promise<Result> {
   const command = parseCommandLine(['viewers', '--quick', '--repeats', '1'], ['viewers'], () => [])

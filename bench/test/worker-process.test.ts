@@ -1,8 +1,8 @@
 /** Freezes a real worker process, as the default suite does on every operating system. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import type { WorkerRequests } from '../lib/protocol.js'
-import { Worker } from '../lib/worker-process.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import type { WorkerRequests } from '../lib/protocol.ts'
+import { Worker } from '../lib/worker-process.ts'
 
 const owner = new ProcessOwner()
 let file: string

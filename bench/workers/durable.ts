@@ -1,9 +1,9 @@
 /** The worker program for the durable updates of the `keyed` suite. It runs either a server or its caller. */
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { createNode, defineService, event, method } from '../../src/index.js'
-import { type KeyedStore, keyedState, postgresStore, sqliteStore, withAlarms } from '../../src/keyed/index.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { createNode, defineService, event, method } from '../../src/index.ts'
+import { type KeyedStore, keyedState, postgresStore, sqliteStore, withAlarms } from '../../src/keyed/index.ts'
 
 export type Payment = 'updateOnce' | 'idList' | 'emit' | 'outbox'
 

@@ -11,9 +11,9 @@ import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import 'zod/compile'
 import { z } from 'zod'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { createGateway } from '../../src/http/index.js'
-import { createNode, defineService, method, stream } from '../../src/index.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { createGateway } from '../../src/http/index.ts'
+import { createNode, defineService, method, stream } from '../../src/index.ts'
 
 const UPLOAD_BYTES_MAX = 2 ** 30
 

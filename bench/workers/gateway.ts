@@ -7,9 +7,9 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { z } from 'zod'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { createGateway } from '../../src/http/index.js'
-import { createNode, defineService, method } from '../../src/index.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { createGateway } from '../../src/http/index.ts'
+import { createNode, defineService, method } from '../../src/index.ts'
 
 const Order = z.object({ id: z.int(), item: z.string(), count: z.int(), tags: z.array(z.string()) })
 const Orders = defineService(

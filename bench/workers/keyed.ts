@@ -3,8 +3,8 @@ import { createRequire } from 'node:module'
 import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Pool, PoolClient } from 'pg'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { createNode, defineService, method } from '../../src/index.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { createNode, defineService, method } from '../../src/index.ts'
 import {
   type KeyedState,
   type KeyedStore,
@@ -12,8 +12,8 @@ import {
   postgresStore,
   sqliteStore,
   withAlarms,
-} from '../../src/keyed/index.js'
-import type { AttemptStore } from '../../src/keyed/stores/store.js'
+} from '../../src/keyed/index.ts'
+import type { AttemptStore } from '../../src/keyed/stores/store.ts'
 
 export type Handler = 'keyedState' | 'Map' | 'asyncMap' | 'stateless'
 

@@ -10,9 +10,9 @@ import { Controller, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { type ClientProxy, ClientProxyFactory, MessagePattern, Transport } from '@nestjs/microservices'
 import { firstValueFrom } from 'rxjs'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { createNode } from '../../src/index.js'
-import { ShoalClient, ShoalServer } from '../../src/nestjs/index.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { createNode } from '../../src/index.ts'
+import { ShoalClient, ShoalServer } from '../../src/nestjs/index.ts'
 
 export type NestTransport = 'shoal' | 'tcp'
 

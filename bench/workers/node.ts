@@ -3,8 +3,8 @@
  * membership and service events.
  */
 import { readSync } from 'node:fs'
-import { findRealisticService } from '../../harness/realistic-services.js'
-import { sendEvent, serveRequests } from '../../harness/serve-requests.js'
+import { findRealisticService } from '../../harness/realistic-services.ts'
+import { sendEvent, serveRequests } from '../../harness/serve-requests.ts'
 import {
   type CallOptions,
   createNode,
@@ -12,12 +12,12 @@ import {
   type Middleware,
   type Registration,
   type ShoalNode,
-} from '../../src/index.js'
-import { machineMs } from '../lib/clock.js'
-import { publishAll, Subscribers, waitForSubscribers } from '../lib/event-load.js'
-import { runClosed, runOpen } from '../lib/load.js'
-import type { Observation, SingleCall, Started, WorkerOptions, WorkerRequests } from '../lib/protocol.js'
-import { provideRealistic } from '../lib/realistic.js'
+} from '../../src/index.ts'
+import { machineMs } from '../lib/clock.ts'
+import { publishAll, Subscribers, waitForSubscribers } from '../lib/event-load.ts'
+import { runClosed, runOpen } from '../lib/load.ts'
+import type { Observation, SingleCall, Started, WorkerOptions, WorkerRequests } from '../lib/protocol.ts'
+import { provideRealistic } from '../lib/realistic.ts'
 
 let node: ShoalNode | undefined
 let blocking: NodeJS.Timeout | undefined

@@ -1,12 +1,12 @@
 /** A process of the suite `overload`. It runs either one instance or a group of callers. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { machineMs } from '../lib/clock.js'
-import { Handler } from '../overload/handler.js'
-import { runLoad } from '../overload/open-loop.js'
-import type { OverloadRequests } from '../overload/protocol.js'
-import { type Caller, IMPLEMENTATIONS, type Server } from '../overload/systems.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { machineMs } from '../lib/clock.ts'
+import { Handler } from '../overload/handler.ts'
+import { runLoad } from '../overload/open-loop.ts'
+import type { OverloadRequests } from '../overload/protocol.ts'
+import { type Caller, IMPLEMENTATIONS, type Server } from '../overload/systems.ts'
 
 const SETTLE_POLL_MS = 200
 

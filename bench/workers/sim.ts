@@ -1,12 +1,12 @@
 /** The worker program for simulations. It runs the jobs that the benchmark sends, one at a time. */
 
-import { serveRequests } from '../../harness/serve-requests.js'
-import { runMassEvent } from '../../harness/sim/mass-start.js'
-import { runPodEvent } from '../../harness/sim/pod-events.js'
-import { unreachable } from '../../src/base/errors.js'
-import type { Job, JobResult, SimRequests } from '../lib/job.js'
-import { runBalance } from '../scenarios/balance.js'
-import { runGrowth } from '../scenarios/growth.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { runMassEvent } from '../../harness/sim/mass-start.ts'
+import { runPodEvent } from '../../harness/sim/pod-events.ts'
+import { unreachable } from '../../src/base/errors.ts'
+import type { Job, JobResult, SimRequests } from '../lib/job.ts'
+import { runBalance } from '../scenarios/balance.ts'
+import { runGrowth } from '../scenarios/growth.ts'
 
 async function answer(job: Job): Promise<JobResult> {
   switch (job.kind) {

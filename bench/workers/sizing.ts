@@ -1,7 +1,7 @@
 /** The real node of the sizing measurement. It must run with `--expose-gc`. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { createNode, type ShoalNode } from '../../src/index.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { createNode, type ShoalNode } from '../../src/index.ts'
 
 export interface SizingRequests {
   /** Joins, and returns the CPU time and the UDP payload until this many instances are listed. */

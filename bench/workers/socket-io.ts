@@ -4,9 +4,9 @@
  */
 
 import { createRequire } from 'node:module'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { createNode } from '../../src/index.js'
-import { createAdapter } from '../../src/socket-io/index.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { createNode } from '../../src/index.ts'
+import { createAdapter } from '../../src/socket-io/index.ts'
 
 // Loaded at run time: a bundle would break its `require` of Node's modules.
 const { Server } = createRequire(import.meta.url)('socket.io') as typeof import('socket.io')

@@ -1,9 +1,9 @@
 /** An auction process. It keeps the lots that are routed to it in memory, saves their bids, and runs their alarms. */
 import { join } from 'node:path'
-import { keyedState, postgresStore, sqliteStore } from '../../src/keyed/index.js'
-import { Auction, LOTS, type LotView } from './contract.js'
-import { type Lot, NEW_LOT, reopened, sold, TABLE, withBid } from './lot.js'
-import { startNode } from './node.js'
+import { keyedState, postgresStore, sqliteStore } from '../../src/keyed/index.ts'
+import { Auction, LOTS, type LotView } from './contract.ts'
+import { type Lot, NEW_LOT, reopened, sold, TABLE, withBid } from './lot.ts'
+import { startNode } from './node.ts'
 
 const { DATABASE_URL, DATABASE_FILE, ROUND_SECONDS } = process.env
 const DAY_MS = 86_400_000

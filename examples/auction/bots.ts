@@ -1,7 +1,7 @@
 /** Simulated bidders, which keep the page moving. */
 import { randomInt, randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { LotView } from './contract.js'
+import type { LotView } from './contract.ts'
 
 const NAMES = ['Ahab', 'Ishmael', 'Nemo', 'Sinbad', 'Calypso']
 /** The bots stop this long before a deadline, so that a person can win. */

@@ -2,8 +2,8 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { keepBidding } from './bots.js'
-import { LOTS } from './contract.js'
+import { keepBidding } from './bots.ts'
+import { LOTS } from './contract.ts'
 
 const INSTANCES = 3
 const HELP = `Type a command, and watch the page:
@@ -31,7 +31,6 @@ async function start(file: string, name: string, seeds = ''): Promise<{ address:
   const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith('SHOAL_'))
   const child = fork(new URL(file, import.meta.url), {
     env: { ...Object.fromEntries(inherited), SHOAL_NAME: name, SHOAL_SEEDS: seeds },
-    execArgv: ['--import', 'tsx'],
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   })
   running.set(name, child)

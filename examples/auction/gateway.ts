@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { createGateway } from '../../src/http/index.js'
-import { Auction, LOTS } from './contract.js'
-import { startNode } from './node.js'
+import { createGateway } from '../../src/http/index.ts'
+import { Auction, LOTS } from './contract.ts'
+import { startNode } from './node.ts'
 
 const read = (name: string): string => readFileSync(new URL(`page/${name}`, import.meta.url), 'utf8')
 const FILES = new Map([

@@ -1,6 +1,6 @@
 /** The stored state of a lot, and its changes. A change runs again after a conflict, so it has no side effects. */
-import { withAlarms } from '../../src/keyed/index.js'
-import { Auction, type Bid, type LotView } from './contract.js'
+import { withAlarms } from '../../src/keyed/index.ts'
+import { Auction, type Bid, type LotView } from './contract.ts'
 
 export type Lot = Pick<LotView, 'round' | 'bids' | 'isSold' | 'winners'> & {
   $alarms: { close?: number; reopen?: number }

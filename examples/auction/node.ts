@@ -1,5 +1,5 @@
 /** Creates the node of a process that `demo.ts` has started. Its name and seeds come from `SHOAL_*` variables. */
-import { createNode, type ShoalNode } from '../../src/index.js'
+import { createNode, type ShoalNode } from '../../src/index.ts'
 
 export async function startNode(): Promise<ShoalNode> {
   const node = await createNode({ cluster: 'auction', bind: '127.0.0.1:0' })

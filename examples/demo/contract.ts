@@ -1,5 +1,5 @@
 /** The contract of the demo's service, shared by providers and callers. */
-import { type Contract, defineService, type Method, method, type ServiceClient } from '../../src/index.js'
+import { type Contract, defineService, type Method, method, type ServiceClient } from '../../src/index.ts'
 
 export interface Quote {
   readonly item: string

@@ -2,8 +2,8 @@
  * `npm run demo`: five processes discover each other from one seed and call each other. Then one process is killed while
  * calls are in flight, a new process joins, and one leaves gracefully. The demo uses real processes, sockets and time.
  */
-import { DemoProcess } from './process.js'
-import { chapter, ms, printResult, say, summary, title, views } from './screen.js'
+import { DemoProcess } from './process.ts'
+import { chapter, ms, printResult, say, summary, title, views } from './screen.ts'
 
 const DEATH_LIMIT_MS = 30_000
 /** How long to wait before the kill, so that the nodes have opened the connections on which they monitor each other. */

@@ -1,7 +1,7 @@
 /** The parent's handle on a child process. It sends commands, and receives replies and membership events. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { join } from 'node:path'
-import type { Command, Report } from './protocol.js'
+import type { Command, Report } from './protocol.ts'
 
 /** Long enough for five processes that start together on a busy machine. */
 const ANSWER_TIMEOUT_MS = 60_000
@@ -22,7 +22,6 @@ export class DemoProcess {
     const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith('SHOAL_'))
     this.#child = fork(file, {
       env: Object.fromEntries(inherited),
-      execArgv: ['--import', 'tsx'],
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })
     this.#child.on('message', (report: Report) => {

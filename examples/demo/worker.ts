@@ -1,7 +1,7 @@
 /** A child process of the demo. It runs one node, executes commands from its parent and reports membership events. */
-import { createNode, type ShoalNode } from '../../src/index.js'
-import { Prices, type PricesClient } from './contract.js'
-import type { CallTally, Command, Report } from './protocol.js'
+import { createNode, type ShoalNode } from '../../src/index.ts'
+import { Prices, type PricesClient } from './contract.ts'
+import type { CallTally, Command, Report } from './protocol.ts'
 
 interface FinishedCall {
   readonly startedAt: number

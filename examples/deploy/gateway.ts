@@ -5,10 +5,10 @@
  */
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { createGateway } from '../../src/http/index.js'
-import { closeOnSignal, createNode } from '../../src/index.js'
-import { Greeter } from './contract.js'
-import { allowOnly } from './security.js'
+import { createGateway } from '../../src/http/index.ts'
+import { closeOnSignal, createNode } from '../../src/index.ts'
+import { Greeter } from './contract.ts'
+import { allowOnly } from './security.ts'
 
 const { PORT = '3000', DRAIN_MS = '10000', DELAY_MS } = process.env
 

@@ -1,5 +1,5 @@
 /** The access control that the server and the gateway share. In your own project, import from 'shoal'. */
-import type { NodeOptions } from '../../src/index.js'
+import type { NodeOptions } from '../../src/index.ts'
 
 /**
  * Returns an `authorize` hook that refuses every incoming call except those to the listed methods, such as

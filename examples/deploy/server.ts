@@ -2,9 +2,9 @@
  * The server that the deployment files in this folder run. It provides one service. `createNode` reads the cluster name,
  * the addresses and the secrets from the `SHOAL_*` environment variables. In your own project, import from 'shoal'.
  */
-import { closeOnSignal, createNode } from '../../src/index.js'
-import { Greeter } from './contract.js'
-import { allowOnly } from './security.js'
+import { closeOnSignal, createNode } from '../../src/index.ts'
+import { Greeter } from './contract.ts'
+import { allowOnly } from './security.ts'
 
 const { DRAIN_MS = '10000' } = process.env
 

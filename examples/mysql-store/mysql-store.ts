@@ -1,5 +1,5 @@
 /** A store for `shoal/keyed` on MySQL or MariaDB. */
-import type { KeyedStore } from '../../src/keyed/index.js'
+import type { KeyedStore } from '../../src/keyed/index.ts'
 
 type Value = string | number | boolean | null
 

@@ -3,7 +3,7 @@ import { Controller, Get, Inject, Module, Param } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { type ClientProxy, ClientsModule } from '@nestjs/microservices'
 import { first, type Observable } from 'rxjs'
-import { type Order, SHOP, shopClient } from './shop.js'
+import { type Order, SHOP, shopClient } from './shop.ts'
 
 @Controller('orders')
 class OrdersController {

@@ -3,9 +3,9 @@ import { Controller, Inject, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { type ClientProxy, ClientsModule, MessagePattern } from '@nestjs/microservices'
 import { first, map, type Observable } from 'rxjs'
-import type { ShoalNode } from '../../src/index.js'
-import { ShoalServer } from '../../src/nestjs/index.js'
-import { node, type Order, SHOP, shopClient } from './shop.js'
+import type { ShoalNode } from '../../src/index.ts'
+import { ShoalServer } from '../../src/nestjs/index.ts'
+import { node, type Order, SHOP, shopClient } from './shop.ts'
 
 @Controller()
 class OrdersController {

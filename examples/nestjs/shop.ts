@@ -1,5 +1,5 @@
 /** Settings and types that the three applications share. In your own project, import from 'shoal' and 'shoal/nestjs'. */
-import { ShoalClient } from '../../src/nestjs/index.js'
+import { ShoalClient } from '../../src/nestjs/index.ts'
 
 /**
  * Node options, completed by `SHOAL_SEEDS` and `SHOAL_BIND`. An address other than loopback also needs `SHOAL_KEYS`.

@@ -2,9 +2,9 @@
 import { Controller, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { MessagePattern } from '@nestjs/microservices'
-import type { ShoalNode } from '../../src/index.js'
-import { ShoalServer } from '../../src/nestjs/index.js'
-import { node } from './shop.js'
+import type { ShoalNode } from '../../src/index.ts'
+import { ShoalServer } from '../../src/nestjs/index.ts'
+import { node } from './shop.ts'
 
 @Controller()
 class StockController {

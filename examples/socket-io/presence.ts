@@ -9,7 +9,7 @@
  */
 
 import type { Server } from 'socket.io'
-import type { ShoalNode } from '../../src/index.js'
+import type { ShoalNode } from '../../src/index.ts'
 
 export function trackPresence(io: Server, node: ShoalNode): void {
   async function usersIn(room: string): Promise<string[] | null> {

@@ -9,7 +9,7 @@
  */
 
 import type { Server } from 'socket.io'
-import { defineService, method, type ShoalNode } from '../../src/index.js'
+import { defineService, method, type ShoalNode } from '../../src/index.ts'
 
 const ChatLimit = defineService(
   'chat-limit',

@@ -2,17 +2,17 @@
  * A simulated cluster, fully determined by one random seed. It can start, crash, stall and partition nodes, and shows
  * what each node sees. Scenarios and fault schedules decide when those things happen.
  */
-import { formatHostPort, type HostPort } from '../../src/base/address.js'
-import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
-import { type Profile, resolveSwimConfig, type SwimConfig } from '../../src/membership/core/config.js'
-import { Envelope } from '../../src/membership/net/envelope.js'
-import { EventQueue } from '../../src/testing/event-queue.js'
-import { type RealisticService, realisticServices } from '../realistic-services.js'
-import type { ClusterSnapshot, NodeSnapshot, Observation, Observer } from './observation.js'
-import { type CpuCosts, Processors } from './processors.js'
-import { SimNode } from './sim-node.js'
-import { type RunCounts, Tally } from './tally.js'
-import { type Conditions, type Gate, VirtualNetwork } from './virtual-network.js'
+import { formatHostPort, type HostPort } from '../../src/base/address.ts'
+import { type Random, randomInt, seededRandom } from '../../src/base/random.ts'
+import { type Profile, resolveSwimConfig, type SwimConfig } from '../../src/membership/core/config.ts'
+import { Envelope } from '../../src/membership/net/envelope.ts'
+import { EventQueue } from '../../src/testing/event-queue.ts'
+import { type RealisticService, realisticServices } from '../realistic-services.ts'
+import type { ClusterSnapshot, NodeSnapshot, Observation, Observer } from './observation.ts'
+import { type CpuCosts, Processors } from './processors.ts'
+import { SimNode } from './sim-node.ts'
+import { type RunCounts, Tally } from './tally.ts'
+import { type Conditions, type Gate, VirtualNetwork } from './virtual-network.ts'
 
 export interface ClusterOptions {
   readonly nodes: number

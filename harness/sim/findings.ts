@@ -1,5 +1,5 @@
 /** The interface of the simulator's invariant checkers, and the list in which a checker records violations. */
-import type { MemberObservation, Observation } from './observation.js'
+import type { MemberObservation, Observation } from './observation.ts'
 
 export interface Checker {
   readonly name: string

@@ -2,7 +2,7 @@
  * Simulates events after which many nodes on one machine have updates at the same time: a mass start, resuming after a
  * suspension, a healed partition, or half of the nodes leaving. Each message costs simulated processor time.
  */
-import { Cluster } from './cluster.js'
+import { Cluster } from './cluster.ts'
 
 export const MASS_EVENTS = ['start', 'stopped for 30 s', 'partition of 60 s ends', 'half leave'] as const
 export type MassEvent = (typeof MASS_EVENTS)[number]

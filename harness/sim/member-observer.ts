@@ -2,11 +2,11 @@
  * Turns one node's member table into observations: every member event, every change of the node's own entry, and
  * optionally the changes of other members that emit no event.
  */
-import type { MemberEvent } from '../../src/membership/core/effects.js'
-import type { Member } from '../../src/membership/core/member.js'
-import type { Swim } from '../../src/membership/swim.js'
-import { TAG_BOOT_ID } from '../../src/membership/wire/tags.js'
-import type { MemberObservation, Observer } from './observation.js'
+import type { MemberEvent } from '../../src/membership/core/effects.ts'
+import type { Member } from '../../src/membership/core/member.ts'
+import type { Swim } from '../../src/membership/swim.ts'
+import { TAG_BOOT_ID } from '../../src/membership/wire/tags.ts'
+import type { MemberObservation, Observer } from './observation.ts'
 
 export interface MemberObserverOptions {
   readonly name: string

@@ -3,9 +3,9 @@
  * its two extensions, verification and load control. A few smaller additions that are not behind an interface are
  * switched off here.
  */
-import { isLive } from '../../src/membership/core/member.js'
-import type { SwimContext } from '../../src/membership/state/context.js'
-import { createParts, createPlainParts, type SwimParts } from '../../src/membership/swim-parts.js'
+import { isLive } from '../../src/membership/core/member.ts'
+import type { SwimContext } from '../../src/membership/state/context.ts'
+import { createParts, createPlainParts, type SwimParts } from '../../src/membership/swim-parts.ts'
 
 export type CreateParts = typeof createParts
 export type Loop = 'probe' | 'gossip'

@@ -3,9 +3,9 @@
  * view. The invariant checkers depend on nothing else, so a test can feed them a history that no correct cluster would
  * produce.
  */
-import type { MemberEventType } from '../../src/membership/core/effects.js'
-import type { MemberState } from '../../src/membership/core/member.js'
-import type { SwimStats } from '../../src/membership/core/swim-contract.js'
+import type { MemberEventType } from '../../src/membership/core/effects.ts'
+import type { MemberState } from '../../src/membership/core/member.ts'
+import type { SwimStats } from '../../src/membership/core/swim-contract.ts'
 
 /** Each start of a process is called a life. The boot id identifies a life, but it may be raised during one. */
 interface NodeObservation {

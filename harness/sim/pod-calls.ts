@@ -2,7 +2,7 @@
  * Models the calls of simulated pods, which have no RPC layer. A call spends CPU time on its caller and on its provider.
  * It waits for as long as the caller's registry lists no pod that still serves, as a stub with retries does.
  */
-import type { Cluster } from './cluster.js'
+import type { Cluster } from './cluster.ts'
 
 export interface CallCounts {
   calls: number

@@ -2,10 +2,10 @@
  * Simulates a start, a scale-up, a rolling deploy or the replacement of a node pool in Kubernetes. Every pod has a CPU
  * limit and realistic services, and the pods do not compete for cores.
  */
-import { unreachable } from '../../src/base/errors.js'
-import { Cluster } from './cluster.js'
-import { hasConverged, LIMIT_MS, type MassEventResult, measureEvent } from './mass-start.js'
-import { type CallCounts, PodCalls } from './pod-calls.js'
+import { unreachable } from '../../src/base/errors.ts'
+import { Cluster } from './cluster.ts'
+import { hasConverged, LIMIT_MS, type MassEventResult, measureEvent } from './mass-start.ts'
+import { type CallCounts, PodCalls } from './pod-calls.ts'
 
 export const POD_EVENTS = ['start', 'scale-up', 'pool replacement'] as const
 export type PodEvent = (typeof POD_EVENTS)[number]

@@ -3,8 +3,8 @@
  * to the bytes read and sent, and later input waits. Without this model a simulated cluster handles any amount of
  * gossip in no time.
  */
-import type { EventQueue } from '../../src/testing/event-queue.js'
-import { CpuQuota } from './cpu-quota.js'
+import type { EventQueue } from '../../src/testing/event-queue.ts'
+import { CpuQuota } from './cpu-quota.ts'
 
 export interface CpuCosts {
   readonly cores: number

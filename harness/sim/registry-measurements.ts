@@ -2,7 +2,7 @@
  * Measures the registry in a simulated cluster: how long a status change takes to spread, how
  * long the repair of a lost update takes, and what rechecks cost in an idle cluster.
  */
-import { Cluster, type ClusterOptions } from './cluster.js'
+import { Cluster, type ClusterOptions } from './cluster.ts'
 
 export interface SpreadOptions {
   readonly nodes: number

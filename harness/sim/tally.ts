@@ -1,9 +1,9 @@
 /**
  * Counts what happened in a simulation, so that a test can prove that its checks were exercised, and hashes the trace.
  */
-import type { Observation } from './observation.js'
-import { TRANSITIONS, type Transition } from './transitions.js'
-import type { NetworkCounts } from './virtual-network.js'
+import type { Observation } from './observation.ts'
+import { TRANSITIONS, type Transition } from './transitions.ts'
+import type { NetworkCounts } from './virtual-network.ts'
 
 const CLUSTER_CLASSES = [
   'boots',

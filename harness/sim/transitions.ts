@@ -3,8 +3,8 @@
  * and the rule that an incarnation never decreases. The table is written from the protocol's description and not from
  * the code, so that it can contradict the code. Any transition that is not in the table is a violation.
  */
-import { type Checker, Findings, viewKey } from './findings.js'
-import type { MemberObservation, Observation } from './observation.js'
+import { type Checker, Findings, viewKey } from './findings.ts'
+import type { MemberObservation, Observation } from './observation.ts'
 
 type Known = 'unknown' | MemberObservation['state']
 

@@ -2,10 +2,10 @@
  * The network between simulated nodes. Datagrams can be lost, delayed, duplicated and reordered, streams retransmit as
  * TCP does, and partitions can cut one direction or both. All randomness comes from one seeded generator.
  */
-import { formatHostPort, type HostPort } from '../../src/base/address.js'
-import type { Random } from '../../src/base/random.js'
-import type { ExchangeResult } from '../../src/membership/core/swim-contract.js'
-import type { EventQueue } from '../../src/testing/event-queue.js'
+import { formatHostPort, type HostPort } from '../../src/base/address.ts'
+import type { Random } from '../../src/base/random.ts'
+import type { ExchangeResult } from '../../src/membership/core/swim-contract.ts'
+import type { EventQueue } from '../../src/testing/event-queue.ts'
 
 /** The quality of all links. It may be changed while the simulation runs. */
 export interface Conditions {

@@ -2,8 +2,8 @@
  * Watches the abort signals that users pass to calls. Calls that share a signal share one listener, which is removed
  * when the last of them finishes. A signal may live as long as the process, so it must not retain finished calls.
  */
-import { ChurnMap, ChurnSet } from './churn-map.js'
-import { LightSignal } from './light-signal.js'
+import { ChurnMap, ChurnSet } from './churn-map.ts'
+import { LightSignal } from './light-signal.ts'
 
 export class AbortWatch<T> {
   readonly #onAbort: (call: T) => void

@@ -3,8 +3,8 @@
  * It also explains to users why an address cannot be used. Host names are not resolved here.
  */
 
-import { ByteCache } from './byte-cache.js'
-import { placeholderProblem } from './placeholders.js'
+import { ByteCache } from './byte-cache.ts'
+import { placeholderProblem } from './placeholders.ts'
 
 export interface HostPort {
   readonly host: string

@@ -4,8 +4,8 @@
  */
 
 import { clearImmediate as realClearImmediate, setImmediate as realSetImmediate } from 'node:timers'
-import { outsideCalls } from './async-context.js'
-import { TIMER_MS_MAX } from './options.js'
+import { outsideCalls } from './async-context.ts'
+import { TIMER_MS_MAX } from './options.ts'
 
 /** A timer of Node.js or of a virtual clock. */
 export interface Timer {

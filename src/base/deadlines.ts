@@ -4,9 +4,9 @@
  * scan of the list, so an entry may expire a few ms late but never early. If many entries expire at once, they are
  * spread over several turns of the event loop.
  */
-import { type Clock, systemClock, type Timer } from './clock.js'
-import { TIMER_MS_MAX } from './options.js'
-import { afterPendingReads, type StallRule } from './stall.js'
+import { type Clock, systemClock, type Timer } from './clock.ts'
+import { TIMER_MS_MAX } from './options.ts'
+import { afterPendingReads, type StallRule } from './stall.ts'
 
 /** The minimum time between two scans of the list. */
 const SCAN_GAP_MS = 5

@@ -4,9 +4,9 @@
  * if it had no listener.
  */
 
-import type { InContext } from './async-context.js'
-import { asError, invalidInput } from './errors.js'
-import { runGuarded } from './promises.js'
+import type { InContext } from './async-context.ts'
+import { asError, invalidInput } from './errors.ts'
+import { runGuarded } from './promises.ts'
 
 type Listener<T> = (value: T) => void
 

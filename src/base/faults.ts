@@ -1,9 +1,9 @@
 /** Creates the faults whose code covers several causes, so that none can lack its reason, and limits their rate. */
-import { BoundedMap } from './bounded-map.js'
-import { ShoalError } from './errors.js'
-import type { FaultReasons } from './fault-reasons.js'
-import { messageOf } from './names.js'
-import { runGuarded } from './promises.js'
+import { BoundedMap } from './bounded-map.ts'
+import { ShoalError } from './errors.ts'
+import type { FaultReasons } from './fault-reasons.ts'
+import { messageOf } from './names.ts'
+import { runGuarded } from './promises.ts'
 
 /** Creates an error whose code needs a reason. */
 export function createFault<Code extends keyof FaultReasons>(

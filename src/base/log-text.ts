@@ -1,5 +1,5 @@
 /** Makes text from other nodes safe to print in a log or a terminal. */
-import { clip } from './names.js'
+import { clip } from './names.ts'
 
 /** A longer message or field is truncated to this many characters. */
 const TEXT_LENGTH_MAX = 4_000

@@ -4,7 +4,7 @@
  * DEBUG may be set at any time, including by `debug.enable`. Lines are then buffered until the package has loaded.
  */
 import type { Debugger } from 'debug'
-import { escapeLine } from './log-text.js'
+import { escapeLine } from './log-text.ts'
 
 const RECHECK_MS = 1_000
 /** Local calls need no I/O, so a loop of them can keep `debug` from loading. Further lines are dropped meanwhile. */

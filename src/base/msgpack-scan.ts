@@ -3,8 +3,8 @@
  * well-formed to the last byte, must not be nested too deeply, and must decode into a bounded amount of memory, because
  * a small input can expand into a huge number of objects. The caller defines which extension types exist.
  */
-import { EMPTY_BYTES } from './bytes.js'
-import { INDEX_DIGITS_MAX, isDigit } from './index-keys.js'
+import { EMPTY_BYTES } from './bytes.ts'
+import { INDEX_DIGITS_MAX, isDigit } from './index-keys.ts'
 
 type ScanFault = 'malformed' | 'too-deep' | 'too-many-values'
 

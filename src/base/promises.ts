@@ -1,6 +1,6 @@
 /** Helpers for values that may or may not be promises, and for waiting with a timeout. */
-import type { Clock } from './clock.js'
-import { TIMER_MS_MAX } from './options.js'
+import type { Clock } from './clock.ts'
+import { TIMER_MS_MAX } from './options.ts'
 
 /** Whether `await` would wait for this value. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {

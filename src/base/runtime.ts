@@ -5,9 +5,9 @@
 import type { Socket as UdpSocket } from 'node:dgram'
 import type { Server, Socket, TcpNetConnectOpts } from 'node:net'
 import { performance } from 'node:perf_hooks'
-import type { HostPort } from './address.js'
-import { type Clock, systemClock } from './clock.js'
-import type { Random } from './random.js'
+import type { HostPort } from './address.ts'
+import { type Clock, systemClock } from './clock.ts'
+import type { Random } from './random.ts'
 
 /** The methods of a bound UDP socket that shoal uses. */
 export type DatagramSocket = Pick<UdpSocket, 'on' | 'send' | 'address' | 'close'>

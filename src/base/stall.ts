@@ -6,8 +6,8 @@
  * input first, and is told how long the stall lasted. Membership extends its deadlines by that time, and connections do
  * not count it as idle time. The deadlines of calls are not extended.
  */
-import type { Clock } from './clock.js'
-import { TIMER_MS_MAX } from './options.js'
+import type { Clock } from './clock.ts'
+import { TIMER_MS_MAX } from './options.ts'
 
 export interface StallRule {
   readonly clock: Pick<Clock, 'monotonicMs' | 'setImmediate'>

@@ -3,8 +3,8 @@
  * calls fail at once, and each resumes user code. Running them in batches, oldest first, lets I/O and timers run in
  * between.
  */
-import type { Clock } from './clock.js'
-import { LinkedList } from './linked-list.js'
+import type { Clock } from './clock.ts'
+import { LinkedList } from './linked-list.ts'
 
 /** The initial number of tasks per turn. */
 const BATCH_SIZE_MIN = 32

@@ -1,6 +1,6 @@
 /** Lets an intermediate CA end a certificate chain, as it does for Go's TLS clients. */
 import type { X509Certificate } from 'node:crypto'
-import { runtimeName } from './platform.js'
+import { runtimeName } from './platform.ts'
 
 /** The DER trust settings that OpenSSL appends to a trusted certificate: serverAuth and clientAuth. */
 const TRUST = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')

@@ -3,7 +3,7 @@
  * text until a command asks for a number, so that a node may be named 007.
  */
 import { parseArgs } from 'node:util'
-import { CliError } from './cli-error.js'
+import { CliError } from './cli-error.ts'
 
 /** Descriptions by the option as the help shows it: `--node <name>` takes a value, and `--json` is a switch. */
 export type Options = Readonly<Record<string, string>>

@@ -1,5 +1,5 @@
 /** The error that a failed command throws, and the exit codes by which scripts can tell the kinds of failure apart. */
-import { sanitize } from './text.js'
+import { sanitize } from './text.ts'
 
 export const EXIT_CODES = {
   /** The command failed or found a problem, such as a failed call or a service without instances. */

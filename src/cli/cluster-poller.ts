@@ -3,17 +3,17 @@
  * many seconds.
  */
 import { once } from 'node:events'
-import { systemClock } from '../base/clock.js'
-import type { ClusterClient } from '../client/cluster-client.js'
-import type { Member } from '../membership/index.js'
-import { RECENT_MS } from '../node/diagnostics/retention.js'
-import { NODE_MODULE } from '../node/diagnostics/stats-service.js'
-import type { Instance } from '../registry/index.js'
-import { startedAt } from './commands/members.js'
-import { type Change, pollChanges } from './commands/watch.js'
-import { tryParseReport } from './doctor/responses.js'
-import { LostInstances } from './lost-instances.js'
-import { RecentProblems } from './ui/recent-problems.js'
+import { systemClock } from '../base/clock.ts'
+import type { ClusterClient } from '../client/cluster-client.ts'
+import type { Member } from '../membership/index.ts'
+import { RECENT_MS } from '../node/diagnostics/retention.ts'
+import { NODE_MODULE } from '../node/diagnostics/stats-service.ts'
+import type { Instance } from '../registry/index.ts'
+import { startedAt } from './commands/members.ts'
+import { type Change, pollChanges } from './commands/watch.ts'
+import { tryParseReport } from './doctor/responses.ts'
+import { LostInstances } from './lost-instances.ts'
+import { RecentProblems } from './ui/recent-problems.ts'
 
 /**
  * The view counts as stale once a poll is this late, which is long before the poll has tried all its fallback nodes.

@@ -1,13 +1,13 @@
 /** Runs a command line of `shoal`: finds the command in the table, checks its arguments, and calls it. */
-import type { Environment } from '../node/options/environment.js'
-import { checkCommandLine, flagOption, parseCommandLine } from './arguments.js'
-import { CliError } from './cli-error.js'
-import { ALL_OPTIONS, findCommand, optionsOf } from './command-table.js'
-import { completeWords } from './complete-words.js'
-import { formatHelp, formatVersion } from './help.js'
-import { CERTIFICATE_ADVICE, createInvocation } from './invocation.js'
-import type { Screen } from './screen.js'
-import { decodeEscapes } from './suggestion.js'
+import type { Environment } from '../node/options/environment.ts'
+import { checkCommandLine, flagOption, parseCommandLine } from './arguments.ts'
+import { CliError } from './cli-error.ts'
+import { ALL_OPTIONS, findCommand, optionsOf } from './command-table.ts'
+import { completeWords } from './complete-words.ts'
+import { formatHelp, formatVersion } from './help.ts'
+import { CERTIFICATE_ADVICE, createInvocation } from './invocation.ts'
+import type { Screen } from './screen.ts'
+import { decodeEscapes } from './suggestion.ts'
 
 /** Runs one command line. Throws a CliError for a usage error or a failed command. */
 export async function runCommand(words: readonly string[], env: Environment, screen: Screen): Promise<void> {

@@ -2,14 +2,14 @@
  * The commands and options of `shoal`, from which parsing, help and completion are derived. Each command is implemented
  * in `commands/`. Commands that make RPC calls are imported lazily, which halves the run time of the other commands.
  */
-import { systemClock } from '../base/clock.js'
-import { listFrom } from '../node/options/environment.js'
-import { flagOption, numberOption, type Options, type ParsedOptions, textOption } from './arguments.js'
-import { CliError } from './cli-error.js'
-import { showMembers } from './commands/members.js'
-import type { Invocation, Target } from './invocation.js'
-import { parseTimeout, resolveSettings } from './settings.js'
-import { quoteJson } from './suggestion.js'
+import { systemClock } from '../base/clock.ts'
+import { listFrom } from '../node/options/environment.ts'
+import { flagOption, numberOption, type Options, type ParsedOptions, textOption } from './arguments.ts'
+import { CliError } from './cli-error.ts'
+import { showMembers } from './commands/members.ts'
+import type { Invocation, Target } from './invocation.ts'
+import { parseTimeout, resolveSettings } from './settings.ts'
+import { quoteJson } from './suggestion.ts'
 
 export interface Command {
   /** The name, followed by `<required>`, `[optional]` and `[...remaining]` arguments. */
@@ -58,7 +58,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'services [name]',
     description: 'List the service instances, their methods and the consumer groups',
     async run({ screen, withClient }, name?: string) {
-      const { showServices } = await import('./commands/services.js')
+      const { showServices } = await import('./commands/services.ts')
       return withClient((client, { json }) => showServices(client, screen, { json, now: now(), name }))
     },
   },
@@ -72,7 +72,7 @@ export const COMMANDS: readonly Command[] = [
     },
     examples: [`npx shoal call users.get ${quoteJson('"42"', process.platform)}`, 'npx shoal call stock.add "--" -5'],
     async run({ parsed, screen, withClient }, target, ...values) {
-      const { makeCall, parseCall } = await import('./commands/call.js')
+      const { makeCall, parseCall } = await import('./commands/call.ts')
       const call = parseCall(target, values)
       const node = textOption('node', parsed)
       if (node === undefined && parsed['node'] !== undefined)
@@ -88,9 +88,9 @@ export const COMMANDS: readonly Command[] = [
     description: 'Publish an event; the data is a JSON value',
     examples: [`npx shoal publish orders.placed ${quoteJson('{"id":"42"}', process.platform)}`],
     async run({ parsed, screen, withClient }, event, text?: string) {
-      const { parseValue } = await import('./commands/call.js')
+      const { parseValue } = await import('./commands/call.ts')
       const data = text === undefined ? undefined : parseValue(text)
-      const { publishEvent } = await import('./commands/publish.js')
+      const { publishEvent } = await import('./commands/publish.ts')
       return withClient((client, settings) =>
         publishEvent(client, screen, { ...settings, event, data, handledMs: parseTimeout(parsed) ?? 30_000 }),
       )
@@ -101,7 +101,7 @@ export const COMMANDS: readonly Command[] = [
     description: 'Print matching events; * matches one part of a name, ** one or more',
     examples: ['npx shoal listen "orders.*"'],
     async run({ screen, withClient }, pattern) {
-      const { listen } = await import('./commands/listen.js')
+      const { listen } = await import('./commands/listen.ts')
       return withClient((client, settings) => listen(client, screen, { ...settings, pattern }))
     },
   },
@@ -109,7 +109,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'runs',
     description: 'Show the latest run of each shoal/once job',
     async run({ screen, withClient }) {
-      const { showRuns } = await import('./commands/runs.js')
+      const { showRuns } = await import('./commands/runs.ts')
       return withClient((client, settings) => showRuns(client, screen, { ...settings, now: now() }))
     },
   },
@@ -117,7 +117,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'watch',
     description: 'Print changes to nodes and services as they happen',
     async run({ screen, withClient }) {
-      const { watch } = await import('./commands/watch.js')
+      const { watch } = await import('./commands/watch.ts')
       return withClient((client, { json }) => watch(client, screen, json))
     },
   },
@@ -129,7 +129,7 @@ export const COMMANDS: readonly Command[] = [
       const by = parsed['by']?.join() ?? 'node'
       if (by !== 'node' && by !== 'service' && by !== 'method')
         throw new CliError('usage', `--by must be node, service or method, got '${by}'`)
-      const { top } = await import('./commands/top.js')
+      const { top } = await import('./commands/top.ts')
       const timeoutMs = parseTimeout(parsed)
       return withClient((client, { json }) => top(client, screen, json, { ...parseFilter(parsed), by, timeoutMs }))
     },
@@ -138,7 +138,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'ui',
     description: 'Serve a live dashboard of the cluster for your browser',
     async run({ screen, withClient }) {
-      const { ui } = await import('./commands/ui.js')
+      const { ui } = await import('./commands/ui.ts')
       return withClient((client, { cluster }) => ui(client, screen, cluster))
     },
   },
@@ -161,19 +161,19 @@ export const COMMANDS: readonly Command[] = [
     },
     examples: [`npx shoal bench users.get ${quoteJson('"42"', process.platform)} --rate 200 --duration 30`],
     async run({ parsed, env, screen, withClient }, target?: string, ...values: string[]) {
-      const { parseLoadOptions, rejectLoadOptions } = await import('./load/load-options.js')
+      const { parseLoadOptions, rejectLoadOptions } = await import('./load/load-options.ts')
       if (target === undefined) {
         rejectLoadOptions(parsed)
         const calls = parseCount('calls', parsed) ?? 200
         const joinEnv = flagOption('join', parsed) ? env() : undefined
-        const { bench } = await import('./commands/bench.js')
+        const { bench } = await import('./commands/bench.ts')
         return withClient((client, settings) => bench(client, screen, { ...settings, calls, joinEnv }))
       }
       const options = parseLoadOptions(target, values, parsed)
       const script = textOption('script', parsed)
-      const { importArguments } = await import('./load/load-arguments.js')
+      const { importArguments } = await import('./load/load-arguments.ts')
       const argumentsOf = script === undefined ? options.argumentsOf : await importArguments(script)
-      const { loadTest } = await import('./load/load-test.js')
+      const { loadTest } = await import('./load/load-test.ts')
       return withClient((client, settings) =>
         loadTest(client, screen, { ...settings, callTimeoutMs: parseTimeout(parsed) }, { ...options, argumentsOf }),
       )
@@ -183,7 +183,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'doctor',
     description: 'Diagnose problems in the cluster and suggest fixes',
     async run({ screen, settingsOf }) {
-      const { runDoctor } = await import('./commands/doctor.js')
+      const { runDoctor } = await import('./commands/doctor.ts')
       return runDoctor(settingsOf(), screen)
     },
   },
@@ -191,7 +191,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'up [file]',
     description: 'Run the processes of a Procfile as a local cluster',
     async run({ parsed, env, screen }, file = 'Procfile') {
-      const { findEnvFile, up } = await import('./commands/up.js')
+      const { findEnvFile, up } = await import('./commands/up.ts')
       const defaultFile = findEnvFile(file)
       const variables = env(defaultFile)
       const envFiles = parsed['env'] ?? (defaultFile === undefined ? [] : [defaultFile])
@@ -204,7 +204,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'faults',
     description: 'Print the faults (background errors and warnings) of all nodes',
     async run({ withAction }) {
-      const { followFaults } = await import('./commands/faults.js')
+      const { followFaults } = await import('./commands/faults.ts')
       return withAction(followFaults)
     },
   },
@@ -212,7 +212,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'inspect <node>',
     description: 'Print the state and all counters of a node',
     async run({ withAction }, node) {
-      const { inspect } = await import('./commands/inspect.js')
+      const { inspect } = await import('./commands/inspect.ts')
       return withAction((action) => inspect(action, node))
     },
   },
@@ -223,7 +223,7 @@ export const COMMANDS: readonly Command[] = [
     async run({ parsed, screen, withoutTimeout }, service) {
       const instances = parseCount('instances', parsed) ?? 1
       const waitMs = parseTimeout(parsed) ?? 60_000
-      const { wait } = await import('./commands/wait.js')
+      const { wait } = await import('./commands/wait.ts')
       return wait(withoutTimeout().settingsOf(), screen, { service, instances, waitMs })
     },
   },
@@ -240,7 +240,7 @@ export const COMMANDS: readonly Command[] = [
       if (all && service !== undefined)
         throw new CliError('usage', `--all drains the whole node; remove either --all or the service '${service}'`)
       const waitMs = parseTimeout(parsed) ?? 30_000
-      const { drain } = await import('./commands/drain.js')
+      const { drain } = await import('./commands/drain.ts')
       return withoutTimeout().withTarget(target, (action, node) => drain(action, { node, service, all }, waitMs))
     },
   },
@@ -252,7 +252,7 @@ export const COMMANDS: readonly Command[] = [
     async run({ parsed, screen, withTarget }, ...args) {
       screen.beginChange?.()
       const target = parseTarget(args, parsed)
-      const { resume } = await import('./commands/resume.js')
+      const { resume } = await import('./commands/resume.ts')
       return withTarget(target, (action, node) => resume(action, { node, service: target.service }))
     },
   },
@@ -261,7 +261,7 @@ export const COMMANDS: readonly Command[] = [
     description: 'Remove a dead member from the member list of every node',
     async run({ screen, withAction }, node) {
       screen.beginChange?.()
-      const { forget } = await import('./commands/forget.js')
+      const { forget } = await import('./commands/forget.ts')
       return withAction((action) => forget(action, node))
     },
   },
@@ -281,7 +281,7 @@ export const COMMANDS: readonly Command[] = [
         keepsOld: flagOption('keepOld', parsed),
         ignoresDead: flagOption('ignoreDead', parsed),
       }
-      const { listKeys, rotateKeys } = await import('./commands/keys.js')
+      const { listKeys, rotateKeys } = await import('./commands/keys.ts')
       return (subcommand === 'list' ? listKeys : rotateKeys)(resolveSettings(parsed, env()), screen, options)
     },
   },
@@ -290,7 +290,7 @@ export const COMMANDS: readonly Command[] = [
     description: 'Print a shell completion script',
     examples: ['source <(shoal completion bash)'],
     async run({ screen }, shell) {
-      const { completionScript } = await import('./commands/completion.js')
+      const { completionScript } = await import('./commands/completion.ts')
       screen.print(completionScript(shell))
     },
   },

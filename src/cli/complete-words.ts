@@ -1,10 +1,10 @@
 /** The hidden command `__complete`, which suggests commands, options and names from the cluster to a shell. */
-import type { ClusterClient } from '../client/cluster-client.js'
-import { keyOf, parseCommandLine } from './arguments.js'
-import { ALL_OPTIONS, COMMANDS, findCommand, nameOf, optionsOf } from './command-table.js'
-import { connectClient } from './connect-client.js'
-import type { Invocation } from './invocation.js'
-import { resolveSettings } from './settings.js'
+import type { ClusterClient } from '../client/cluster-client.ts'
+import { keyOf, parseCommandLine } from './arguments.ts'
+import { ALL_OPTIONS, COMMANDS, findCommand, nameOf, optionsOf } from './command-table.ts'
+import { connectClient } from './connect-client.ts'
+import type { Invocation } from './invocation.ts'
+import { resolveSettings } from './settings.ts'
 
 /** Names come from the network, so only names without shell metacharacters are suggested. */
 const SHELL_SAFE = /^[\w.:@/+-]+$/

@@ -1,9 +1,9 @@
 /** Connects a command to its cluster, with the CLI's caller name, certificates and error messages. */
 import { randomBytes } from 'node:crypto'
-import { systemRuntime } from '../base/runtime.js'
-import { ClusterClient } from '../client/cluster-client.js'
-import { CliError } from './cli-error.js'
-import type { Settings } from './settings.js'
+import { systemRuntime } from '../base/runtime.ts'
+import { ClusterClient } from '../client/cluster-client.ts'
+import { CliError } from './cli-error.ts'
+import type { Settings } from './settings.ts'
 
 /** If no seed answers, throws a CliError that lists the reason for each. */
 export async function connectClient(settings: Settings): Promise<ClusterClient> {
@@ -12,7 +12,7 @@ export async function connectClient(settings: Settings): Promise<ClusterClient> 
     ...settings,
     runtime: systemRuntime,
     createRpc: async (bootId, directory, keys) => {
-      const { createRpcClient } = await import('./rpc-client.js') // The RPC stack is most of the bundle, so it loads lazily.
+      const { createRpcClient } = await import('./rpc-client.ts') // The RPC stack is most of the bundle, so it loads lazily.
       return createRpcClient({ ...settings, keys: keys as Settings['keys'] }, { node, bootId }, directory)
     },
     unreachable: (summary, reasons) => {

@@ -1,8 +1,8 @@
 /** Reads the consumer groups from the subscription lists that nodes announce. */
-import { splitBy } from '../base/group-by.js'
-import { EVENTS_SERVICE, parseSubscriptions } from '../events/subscriptions/announcement.js'
-import { NO_GROUP } from '../events/subscriptions/pattern-tree.js'
-import type { Instance } from '../registry/index.js'
+import { splitBy } from '../base/group-by.ts'
+import { EVENTS_SERVICE, parseSubscriptions } from '../events/subscriptions/announcement.ts'
+import { NO_GROUP } from '../events/subscriptions/pattern-tree.ts'
+import type { Instance } from '../registry/index.ts'
 
 interface GroupMembership {
   readonly group: string

@@ -1,7 +1,7 @@
 /** Keeps a command within its limit of file descriptors, so that it does not blame nodes for a shortage of its own. */
 
-import { OUTGOING_CONNECTIONS } from '../base/message-phrases.js'
-import { descriptorUsage } from '../node/diagnostics/process-usage.js'
+import { OUTGOING_CONNECTIONS } from '../base/message-phrases.ts'
+import { descriptorUsage } from '../node/diagnostics/process-usage.ts'
 
 /** Descriptors for Node.js itself and for fetching the member list. */
 const RESERVED = 32

@@ -5,10 +5,10 @@
  */
 import { statSync } from 'node:fs'
 import { parse } from 'dotenv'
-import { messageOf } from '../base/names.js'
-import type { Environment } from '../node/options/environment.js'
-import { readTextFile } from '../node/options/setting-file.js'
-import { CliError } from './cli-error.js'
+import { messageOf } from '../base/names.ts'
+import type { Environment } from '../node/options/environment.ts'
+import { readTextFile } from '../node/options/setting-file.ts'
+import { CliError } from './cli-error.ts'
 
 /** Merges files into the environment. Existing variables win, and a later file overrides an earlier one. */
 export function withEnvFiles(env: Environment, files: readonly string[], warn: (message: string) => void): Environment {

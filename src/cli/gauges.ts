@@ -2,10 +2,10 @@
  * Derives the gauges that `top` and `ui` display from the stats of a node, compares them with thresholds, and ranks
  * nodes by health.
  */
-import type { NodeStats } from '../node/diagnostics/stats-service.js'
-import type { NodeRow } from './stats-board.js'
-import { formatNumber } from './text.js'
-import type { Gauge, GaugeValues, Mark } from './ui/page-view.js'
+import type { NodeStats } from '../node/diagnostics/stats-service.ts'
+import type { NodeRow } from './stats-board.ts'
+import { formatNumber } from './text.ts'
+import type { Gauge, GaugeValues, Mark } from './ui/page-view.ts'
 
 /** A failed service, or a gauge that is above its threshold. */
 interface NodeProblem {

@@ -1,6 +1,6 @@
 /** Formats the output of `--help` and `--version` from the table of commands. */
-import { VERSION } from '../node/version.js'
-import { COMMANDS, type Command, GLOBAL_OPTIONS } from './command-table.js'
+import { VERSION } from '../node/version.ts'
+import { COMMANDS, type Command, GLOBAL_OPTIONS } from './command-table.ts'
 
 const ENVIRONMENT_HELP = `  SHOAL_SEEDS, SHOAL_CLUSTER  Defaults for --seed and --cluster
   SHOAL_KEYS                  The encryption keys of the cluster, separated by commas

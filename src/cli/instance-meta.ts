@@ -1,6 +1,6 @@
 /** Formats the `meta` of an instance for `shoal services` and the details of the service map. */
-import type { Instance } from '../registry/index.js'
-import { jsonLine, truncate } from './text.js'
+import type { Instance } from '../registry/index.ts'
+import { jsonLine, truncate } from './text.ts'
 
 const META_WIDTH_MAX = 100
 

@@ -1,15 +1,15 @@
 /** What a command gets in order to run: its options, the environment, the screen, and ways to reach the cluster. */
-import type { ClusterClient } from '../client/cluster-client.js'
-import { type Environment, listFrom } from '../node/options/environment.js'
-import { unknownVariables } from '../node/options/known-variables.js'
-import type { ParsedOptions } from './arguments.js'
-import { CliError } from './cli-error.js'
-import { connectClient } from './connect-client.js'
-import type { Context } from './control-client.js'
-import { withEnvFiles } from './env-file.js'
-import type { Screen } from './screen.js'
-import { resolveSettings, type Settings, sameNameWarning, suggestFor } from './settings.js'
-import { sanitize } from './text.js'
+import type { ClusterClient } from '../client/cluster-client.ts'
+import { type Environment, listFrom } from '../node/options/environment.ts'
+import { unknownVariables } from '../node/options/known-variables.ts'
+import type { ParsedOptions } from './arguments.ts'
+import { CliError } from './cli-error.ts'
+import { connectClient } from './connect-client.ts'
+import type { Context } from './control-client.ts'
+import { withEnvFiles } from './env-file.ts'
+import type { Screen } from './screen.ts'
+import { resolveSettings, type Settings, sameNameWarning, suggestFor } from './settings.ts'
+import { sanitize } from './text.ts'
 
 export const CERTIFICATE_ADVICE =
   'this command needs its own certificate: pass --cert, --cert-key and --ca, and the name in that certificate as --name; for a SPIFFE ID, set SHOAL_TLS_VERIFY_NAME=false'
@@ -80,7 +80,7 @@ export function createInvocation(parsed: ParsedOptions, processEnv: Environment,
   const withTarget: Invocation['withTarget'] = async ({ node, pid }, use) => {
     if (node !== undefined) return withAction((action) => use(action, node))
     const settings = settingsOf()
-    const { findLocalNode } = await import('./local-node.js')
+    const { findLocalNode } = await import('./local-node.ts')
     const { client, node: found } = await findLocalNode(settings, env(), pid)
     try {
       if (screen.signal.aborted) throw new CliError('failed', 'interrupted')

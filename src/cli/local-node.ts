@@ -2,17 +2,17 @@
  * Finds the node that `--local` means: the node on this machine that matches `SHOAL_BIND`, `SHOAL_NAME` and `--pid`, as
  * far as they are set. A stop hook must never drain a neighbour, so the search fails unless exactly one node matches.
  */
-import { formatHostPort, tryParseHostPort } from '../base/address.js'
-import { messageOf } from '../base/names.js'
-import { addressesIn, type HostPortRange, parseBind } from '../base/port-range.js'
-import type { ClusterClient } from '../client/cluster-client.js'
-import { isLocalAddress, isWildcard, type Member, resolveBind } from '../membership/index.js'
-import { type Environment, settingFrom } from '../node/options/environment.js'
-import { CliError } from './cli-error.js'
-import { connectClient } from './connect-client.js'
-import { callControl, formatFailure, mapNodes } from './control-client.js'
-import { GOSSIP_PORT, type Settings } from './settings.js'
-import { formatNames } from './text.js'
+import { formatHostPort, tryParseHostPort } from '../base/address.ts'
+import { messageOf } from '../base/names.ts'
+import { addressesIn, type HostPortRange, parseBind } from '../base/port-range.ts'
+import type { ClusterClient } from '../client/cluster-client.ts'
+import { isLocalAddress, isWildcard, type Member, resolveBind } from '../membership/index.ts'
+import { type Environment, settingFrom } from '../node/options/environment.ts'
+import { CliError } from './cli-error.ts'
+import { connectClient } from './connect-client.ts'
+import { callControl, formatFailure, mapNodes } from './control-client.ts'
+import { GOSSIP_PORT, type Settings } from './settings.ts'
+import { formatNames } from './text.ts'
 
 interface LocalNode {
   /** The caller must close this client. */

@@ -3,11 +3,11 @@
  * time of a death nor the services of a dead node, so each snapshot of the cluster is compared with the previous
  * snapshot. Deaths from before the first snapshot are taken from the reports of nodes.
  */
-import type { Member } from '../membership/index.js'
-import type { NodeReport } from '../node/diagnostics/report.js'
-import { RECENT_MS } from '../node/diagnostics/retention.js'
-import type { Instance } from '../registry/index.js'
-import { groupsOf } from './consumer-groups.js'
+import type { Member } from '../membership/index.ts'
+import type { NodeReport } from '../node/diagnostics/report.ts'
+import { RECENT_MS } from '../node/diagnostics/retention.ts'
+import type { Instance } from '../registry/index.ts'
+import { groupsOf } from './consumer-groups.ts'
 
 export interface LostInstance {
   readonly service: string

@@ -1,5 +1,5 @@
 /** Copies the expected fields of a node's response, and bounds their size. */
-import { clip } from '../base/names.js'
+import { clip } from '../base/names.ts'
 
 const TEXT_LENGTH_MAX = 1_000
 const ITEMS_MAX = 1_000

@@ -1,14 +1,14 @@
 /** Runs a command as the only work of this process. It connects the command to the terminal and to signals, and sets the exit code. */
 import { setMaxListeners } from 'node:events'
 import { styleText } from 'node:util'
-import { systemClock } from '../base/clock.js'
-import { isShoalError } from '../base/errors.js'
-import { messageOf } from '../base/names.js'
-import { DUPLICATE_SIGNAL_MS } from '../node/shutdown/process-shutdown.js'
-import { CliError, EXIT_CODES } from './cli-error.js'
-import { runCommand } from './command-line.js'
-import type { Screen } from './screen.js'
-import { sanitize } from './text.js'
+import { systemClock } from '../base/clock.ts'
+import { isShoalError } from '../base/errors.ts'
+import { messageOf } from '../base/names.ts'
+import { DUPLICATE_SIGNAL_MS } from '../node/shutdown/process-shutdown.ts'
+import { CliError, EXIT_CODES } from './cli-error.ts'
+import { runCommand } from './command-line.ts'
+import type { Screen } from './screen.ts'
+import { sanitize } from './text.ts'
 
 const CLOSED_PIPE_CODES = ['EPIPE', 'ECONNRESET', 'ENOTCONN', 'EOF']
 

@@ -4,18 +4,18 @@
  * of a machine can see command-line arguments.
  */
 import { statSync } from 'node:fs'
-import { utf8Encode } from '../base/bytes.js'
-import { overrideHeaders } from '../base/header-collections.js'
-import { NAME_BYTES_MAX } from '../base/names.js'
-import { GOSSIP_PORT } from '../client/view-source.js'
-import { splitSeeds } from '../membership/seeds/seed-list.js'
-import { type Environment, listFrom, nonEmpty, settingFrom } from '../node/options/environment.js'
-import { keysFrom } from '../node/options/environment-keys.js'
-import { peerChecksFrom } from '../node/options/environment-tls.js'
-import { flagOption, keyOf, numberOption, type ParsedOptions, textOption } from './arguments.js'
-import { CliError } from './cli-error.js'
-import { createSuggest, type Option, type Suggest } from './suggestion.js'
-import { sanitize } from './text.js'
+import { utf8Encode } from '../base/bytes.ts'
+import { overrideHeaders } from '../base/header-collections.ts'
+import { NAME_BYTES_MAX } from '../base/names.ts'
+import { GOSSIP_PORT } from '../client/view-source.ts'
+import { splitSeeds } from '../membership/seeds/seed-list.ts'
+import { type Environment, listFrom, nonEmpty, settingFrom } from '../node/options/environment.ts'
+import { keysFrom } from '../node/options/environment-keys.ts'
+import { peerChecksFrom } from '../node/options/environment-tls.ts'
+import { flagOption, keyOf, numberOption, type ParsedOptions, textOption } from './arguments.ts'
+import { CliError } from './cli-error.ts'
+import { createSuggest, type Option, type Suggest } from './suggestion.ts'
+import { sanitize } from './text.ts'
 
 export interface Settings {
   readonly cluster: string

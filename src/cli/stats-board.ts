@@ -2,13 +2,13 @@
  * Collects the last minute of stats from every node, for `top` and `ui`. It subscribes to the stats stream of each live
  * node and resubscribes when a stream breaks. Responses are untrusted, so only plausible numbers are accepted.
  */
-import { systemClock } from '../base/clock.js'
-import { isRpcError } from '../base/errors.js'
-import type { ClusterClient } from '../client/cluster-client.js'
-import type { Member } from '../membership/index.js'
-import { NODE_MODULE, type NodeStats } from '../node/diagnostics/stats-service.js'
-import type { Rpc } from '../rpc/index.js'
-import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from './descriptors.js'
+import { systemClock } from '../base/clock.ts'
+import { isRpcError } from '../base/errors.ts'
+import type { ClusterClient } from '../client/cluster-client.ts'
+import type { Member } from '../membership/index.ts'
+import { NODE_MODULE, type NodeStats } from '../node/diagnostics/stats-service.ts'
+import type { Rpc } from '../rpc/index.ts'
+import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from './descriptors.ts'
 import {
   newestWithin,
   TRAFFIC_BYTES_MAX,
@@ -17,9 +17,9 @@ import {
   type Trial,
   tryParseTraffic,
   updateTrials,
-} from './service-map/traffic-samples.js'
-import { pluralize } from './text.js'
-import { tryParseUnfinished } from './unfinished-calls.js'
+} from './service-map/traffic-samples.ts'
+import { pluralize } from './text.ts'
+import { tryParseUnfinished } from './unfinished-calls.ts'
 
 /** A node with its latest stats, or with the reason why there are none. */
 export interface NodeRow {

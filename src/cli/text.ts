@@ -3,7 +3,7 @@
  * move the cursor, change colours or reverse the text direction are escaped.
  */
 
-import type { Screen } from './screen.js'
+import type { Screen } from './screen.ts'
 
 const NAMES_SHOWN = 10
 /**

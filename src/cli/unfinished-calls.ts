@@ -2,10 +2,10 @@
  * Validates the unfinished calls that nodes report, sums them over the cluster, and decides whether a method is stuck.
  * Both `doctor` and the service map use this rule.
  */
-import { splitBy } from '../base/group-by.js'
-import { type Party, TRAFFIC_ROWS_MAX } from '../node/diagnostics/traffic.js'
-import type { UnfinishedCalls } from '../node/diagnostics/unfinished-calls.js'
-import { parse } from './response-shape.js'
+import { splitBy } from '../base/group-by.ts'
+import { type Party, TRAFFIC_ROWS_MAX } from '../node/diagnostics/traffic.ts'
+import type { UnfinishedCalls } from '../node/diagnostics/unfinished-calls.ts'
+import { parse } from './response-shape.ts'
 
 /** A full method is stuck if nothing has finished for this long, and for this multiple of its slowest finished call. */
 const STUCK_MS = 10_000

@@ -1,13 +1,13 @@
 /** Implements `client.waitForServices`. A client receives no gossip, so each wait polls for a new view. */
-import type { Clock } from '../base/clock.js'
-import { ShoalError } from '../base/errors.js'
-import { within } from '../base/promises.js'
-import { setStallAwareTimeout } from '../base/stall.js'
-import { nameOf } from '../node/service-names.js'
-import { ServiceWaiter, type ServiceWaiterParts } from '../node/service-waiter.js'
-import { type Instance, ServiceFeed, type ServiceSource } from '../registry/index.js'
-import { type ClientCalls, VIEW_WAIT_MS } from './client-calls.js'
-import type { ClusterClient } from './cluster-client.js'
+import type { Clock } from '../base/clock.ts'
+import { ShoalError } from '../base/errors.ts'
+import { within } from '../base/promises.ts'
+import { setStallAwareTimeout } from '../base/stall.ts'
+import { nameOf } from '../node/service-names.ts'
+import { ServiceWaiter, type ServiceWaiterParts } from '../node/service-waiter.ts'
+import { type Instance, ServiceFeed, type ServiceSource } from '../registry/index.ts'
+import { type ClientCalls, VIEW_WAIT_MS } from './client-calls.ts'
+import type { ClusterClient } from './cluster-client.ts'
 
 interface ClientWaiterParts extends Pick<ServiceWaiterParts, 'versions'> {
   readonly cluster: ClusterClient

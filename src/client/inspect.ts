@@ -1,7 +1,7 @@
 /** Calls `shoal.node.inspect`, through which a client learns what a gossip port does not return. */
-import { RpcError } from '../base/errors.js'
-import type { NodeInspection } from '../node/diagnostics/inspection.js'
-import type { Rpc } from '../rpc/index.js'
+import { RpcError } from '../base/errors.ts'
+import type { NodeInspection } from '../node/diagnostics/inspection.ts'
+import type { Rpc } from '../rpc/index.ts'
 
 /** Importing this name from the node would make every CLI command load the RPC stack. */
 export const NODE_MODULE = 'shoal.node'

@@ -2,10 +2,10 @@
  * Fetches the metadata that is too large for gossip, for a client's `where` filters. Nodes send such metadata through
  * gossip only to members, so a client asks a provider over RPC, and only once a filter needs the metadata.
  */
-import { isRpcError } from '../base/errors.js'
-import type { Instance, Registry } from '../registry/index.js'
-import type { Directory, Selection } from '../rpc/index.js'
-import type { Inspect } from './inspect.js'
+import { isRpcError } from '../base/errors.ts'
+import type { Instance, Registry } from '../registry/index.ts'
+import type { Directory, Selection } from '../rpc/index.ts'
+import type { Inspect } from './inspect.ts'
 
 const NODES_ASKED_MAX = 3
 

@@ -13,8 +13,8 @@ import {
   type CallContext,
   type MiddlewareContext,
   tryHeadersBytes,
-} from '../rpc/index.js'
-import { EVENTS_SERVICE } from './subscriptions/announcement.js'
+} from '../rpc/index.ts'
+import { EVENTS_SERVICE } from './subscriptions/announcement.ts'
 
 type Caller = CallContext['caller']
 type Headers = CallContext['headers']

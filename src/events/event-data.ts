@@ -1,7 +1,7 @@
 /** Encodes the data of an event, and checks that every node could receive it. */
-import { invalidArgument, RpcError } from '../base/errors.js'
-import { messageOf } from '../base/names.js'
-import type { PayloadCodec } from '../rpc/index.js'
+import { invalidArgument, RpcError } from '../base/errors.ts'
+import { messageOf } from '../base/names.ts'
+import type { PayloadCodec } from '../rpc/index.ts'
 
 /**
  * The limit for a message is 16 MiB plus 64 KiB. This limit leaves half of that extra room for the event's name, ID,

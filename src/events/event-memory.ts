@@ -1,4 +1,4 @@
-import type { MemoryBudget } from '../base/memory-budget.js'
+import type { MemoryBudget } from '../base/memory-budget.ts'
 
 /** The memory from which the limits for pending, queued and held events follow. */
 export interface EventMemory {

@@ -2,7 +2,7 @@
  * Validates event names and subscription patterns. A name consists of dot-separated segments, such as `order.placed`.
  * In a pattern, `*` matches one segment and `**` matches one or more.
  */
-import { describe, nameProblem } from '../base/names.js'
+import { describe, nameProblem } from '../base/names.ts'
 
 /** Matches nearly all names that are in use, and only valid ones. It saves splitting the name of each event. */
 const PLAIN_NAME = /^[\w-]+(?:\.[\w-]+)*$/

@@ -1,10 +1,10 @@
 /** The option `validate` of `subscribe`: checks each incoming event against the schema in the subscriber's contract. */
-import { invalidArgument } from '../base/errors.js'
-import { pathText } from '../base/names.js'
-import { schemaFaults } from '../base/schemas/schema-faults.js'
-import { runSchemaBounded } from '../base/schemas/schema-sample.js'
-import type { ContractEvent } from '../rpc/index.js'
-import type { DeliveryHandler } from './subscriber-types.js'
+import { invalidArgument } from '../base/errors.ts'
+import { pathText } from '../base/names.ts'
+import { schemaFaults } from '../base/schemas/schema-faults.ts'
+import { runSchemaBounded } from '../base/schemas/schema-sample.ts'
+import type { ContractEvent } from '../rpc/index.ts'
+import type { DeliveryHandler } from './subscriber-types.ts'
 
 /**
  * Returns a handler that passes the schema's output to `handler`. For invalid data it fails like any other handler, so

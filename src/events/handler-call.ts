@@ -2,7 +2,7 @@
  * Runs an event handler as an incoming call of the built-in service, so that limits, middleware and metrics apply to
  * it. The call has its own deadline, and inherits the caller and the headers of the call that delivered the event.
  */
-import { EVENTS_SERVICE } from '../base/names.js'
+import { EVENTS_SERVICE } from '../base/names.ts'
 import {
   type CallContext,
   type CallPolicy,
@@ -14,7 +14,7 @@ import {
   type Relay,
   type Rpc,
   type Task,
-} from '../rpc/index.js'
+} from '../rpc/index.ts'
 
 /** `canAdopt` and `adopt` are not listed: adoption changes the caller of an event, so middleware must be able to refuse it. */
 export const EVENTS_RELAY: Relay = {

@@ -1,6 +1,6 @@
 /** The receipt of a published event, which lists who accepted the event and who missed it. */
-import type { Target } from './delivery.js'
-import { NO_GROUP } from './subscriptions/pattern-tree.js'
+import type { Target } from './delivery.ts'
+import { NO_GROUP } from './subscriptions/pattern-tree.ts'
 
 /**
  * What `publish` resolves with when you pass `receipt: true`. A receipt shows who accepted the event. Only with

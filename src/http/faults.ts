@@ -2,10 +2,10 @@
  * Reports failed requests on the gateway's node as the fault REQUEST_FAILED. Clients can make a route fail as often as
  * they like, so each kind of failure of each route has its own rate limit.
  */
-import { ShoalError } from '../base/errors.js'
-import { FaultLimiter } from '../base/faults.js'
-import type { ShoalNode } from '../index.js'
-import type { Route } from './routes.js'
+import { ShoalError } from '../base/errors.ts'
+import { FaultLimiter } from '../base/faults.ts'
+import type { ShoalNode } from '../index.ts'
+import type { Route } from './routes.ts'
 
 /** The routes and kinds already bound the number of keys. */
 const RATE_LIMIT = { intervalMs: 10_000, capacity: Number.POSITIVE_INFINITY }

@@ -1,10 +1,10 @@
 /** The options of `createGateway`, and the rules that validate them. */
 import type { IncomingMessage } from 'node:http'
-import type { HeaderCollection } from '../base/header-collections.js'
-import { callable, flag, msAboveZero, mustBe, type Rule, type Rules } from '../base/options.js'
-import { type FormsOption, formsRule } from './input/forms-option.js'
-import type { OpenApiInfo } from './openapi/openapi.js'
-import { bodyBytesRule } from './routes.js'
+import type { HeaderCollection } from '../base/header-collections.ts'
+import { callable, flag, msAboveZero, mustBe, type Rule, type Rules } from '../base/options.ts'
+import { type FormsOption, formsRule } from './input/forms-option.ts'
+import type { OpenApiInfo } from './openapi/openapi.ts'
+import { bodyBytesRule } from './routes.ts'
 
 export type CallHeaders = Readonly<Record<string, string | null | undefined>> | HeaderCollection | Response | undefined
 

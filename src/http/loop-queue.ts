@@ -7,8 +7,8 @@
  * refuses a request only once the request has waited for its whole timeout.
  */
 import { nextTick } from 'node:process'
-import type { Clock } from '../base/clock.js'
-import { Problem } from './responses/problem.js'
+import type { Clock } from '../base/clock.ts'
+import { Problem } from './responses/problem.ts'
 
 /** The event loop is behind once it has been busy this long without a break. */
 const BUSY_MS = 10

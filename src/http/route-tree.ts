@@ -1,5 +1,5 @@
 /** An index of routes by their path segments, so that the cost of a search does not grow with the number of routes. */
-import { isParamValue, type RoutePath } from './routes.js'
+import { isParamValue, type RoutePath } from './routes.ts'
 
 export class RouteTree<Route extends RoutePath> {
   readonly #routes: Route[] = []

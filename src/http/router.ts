@@ -1,11 +1,11 @@
 /** Finds the route of a request, and answers the requests that make no call. */
-import { type Inbound, ORIGIN, type RequestHandler } from './adapters/inbound.js'
-import type { ServedRoute } from './provider-check.js'
-import { Problem } from './responses/problem.js'
-import { failure, type Reply } from './responses/replies.js'
-import type { RouteCaller } from './route-caller.js'
-import { RouteTree } from './route-tree.js'
-import { type RoutePath, segmentsOf } from './routes.js'
+import { type Inbound, ORIGIN, type RequestHandler } from './adapters/inbound.ts'
+import type { ServedRoute } from './provider-check.ts'
+import { Problem } from './responses/problem.ts'
+import { failure, type Reply } from './responses/replies.ts'
+import type { RouteCaller } from './route-caller.ts'
+import { RouteTree } from './route-tree.ts'
+import { type RoutePath, segmentsOf } from './routes.ts'
 
 export const OPENAPI_PATH = '/openapi.json'
 export const OPENAPI_ROUTE: RoutePath = { verb: 'GET', segments: segmentsOf(OPENAPI_PATH) }

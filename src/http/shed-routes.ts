@@ -1,7 +1,7 @@
 /** Decides which routes the gateway may shed: those of services that run in its own process with load shedding on. */
-import { systemClock } from '../base/clock.js'
-import type { ShoalNode } from '../index.js'
-import type { Route } from './routes.js'
+import { systemClock } from '../base/clock.ts'
+import type { ShoalNode } from '../index.ts'
+import type { Route } from './routes.ts'
 
 /** The timeout of `callCb` for a method that has none. */
 const DEFAULT_TIMEOUT_MS = 30_000

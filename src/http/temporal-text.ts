@@ -1,6 +1,6 @@
 /** The text forms of Temporal values in requests and in the OpenAPI document. */
-import { tryOrUndefined } from '../base/errors.js'
-import { type TemporalName, temporalClass } from '../base/temporal.js'
+import { tryOrUndefined } from '../base/errors.ts'
+import { type TemporalName, temporalClass } from '../base/temporal.ts'
 
 const YEAR = '([0-9]{4}|[+-][0-9]{6})'
 const DAY = `${YEAR}-[0-9]{2}-[0-9]{2}`

@@ -1,15 +1,15 @@
 /** Removes the unlisted fields of a result whose provider may lack the contract, where a JSON Schema is not enough. */
 
-import { tryOrUndefined } from '../base/errors.js'
-import { pathText } from '../base/names.js'
-import { arktypeFiltersOf } from '../base/schemas/arktype-filters.js'
-import { listedFieldsSync, withOutputFields } from '../base/schemas/listed-fields.js'
-import { type Filter, outputFilterOf } from '../base/schemas/listed-output.js'
-import { schemaFaults } from '../base/schemas/schema-faults.js'
-import { runOnSentForm } from '../base/schemas/sent-form.js'
-import type { StandardSchemaV1 } from '../rpc/index.js'
-import { jsonSchemaOf } from './json-schema.js'
-import type { Route } from './routes.js'
+import { tryOrUndefined } from '../base/errors.ts'
+import { pathText } from '../base/names.ts'
+import { arktypeFiltersOf } from '../base/schemas/arktype-filters.ts'
+import { listedFieldsSync, withOutputFields } from '../base/schemas/listed-fields.ts'
+import { type Filter, outputFilterOf } from '../base/schemas/listed-output.ts'
+import { schemaFaults } from '../base/schemas/schema-faults.ts'
+import { runOnSentForm } from '../base/schemas/sent-form.ts'
+import type { StandardSchemaV1 } from '../rpc/index.ts'
+import { jsonSchemaOf } from './json-schema.ts'
+import type { Route } from './routes.ts'
 
 export function uncheckedFilterOf(schema: StandardSchemaV1, route: Route): Filter {
   return route.output === undefined ? schemaFilterOf(schema, route.name) : bothSidesOf(schema, route)

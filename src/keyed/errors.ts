@@ -1,6 +1,6 @@
 /** The errors with which reads, updates and feeds fail. They do not add the key, which can be personal data. */
-import { KEY_MOVED, RpcError, ShoalError } from '../base/errors.js'
-import { messageOf } from '../base/names.js'
+import { KEY_MOVED, RpcError, ShoalError } from '../base/errors.ts'
+import { messageOf } from '../base/names.ts'
 
 type FailureCode = 'OVERLOADED' | 'UNAVAILABLE' | 'DEADLINE_EXCEEDED' | 'CANCELLED' | 'CONNECTION_LOST'
 

@@ -1,26 +1,26 @@
 /**
  * Binds the UDP and TCP gossip sockets to one port, finds the address to advertise, and resolves the related options.
  */
-import type { HostPort } from '../base/address.js'
+import type { HostPort } from '../base/address.ts'
 import {
   bindFirstFree,
   checkAdvertisedPort,
   type HostPortRange,
   isPortUnavailable,
   parseBind,
-} from '../base/port-range.js'
-import type { Runtime } from '../base/runtime.js'
-import { type ResolvedAddress, resolveAdvertise, resolveBind } from './advertise/resolve.js'
-import { resolveSwimConfig, type SwimConfig, versionsFor } from './core/config.js'
-import { broadcastBytesMax } from './gossip/gossip.js'
-import { resolveAllowList } from './net/allow-list.js'
-import { GossipCipher } from './net/cipher.js'
-import { Envelope } from './net/envelope.js'
-import { Keyring } from './net/keyring.js'
-import { type StreamOptions, StreamTransport } from './net/stream-transport.js'
-import { UdpTransport } from './net/udp-transport.js'
-import type { MembershipOptions } from './options.js'
-import { hostsOfSeeds } from './seeds/seed-lookup.js'
+} from '../base/port-range.ts'
+import type { Runtime } from '../base/runtime.ts'
+import { type ResolvedAddress, resolveAdvertise, resolveBind } from './advertise/resolve.ts'
+import { resolveSwimConfig, type SwimConfig, versionsFor } from './core/config.ts'
+import { broadcastBytesMax } from './gossip/gossip.ts'
+import { resolveAllowList } from './net/allow-list.ts'
+import { GossipCipher } from './net/cipher.ts'
+import { Envelope } from './net/envelope.ts'
+import { Keyring } from './net/keyring.ts'
+import { type StreamOptions, StreamTransport } from './net/stream-transport.ts'
+import { UdpTransport } from './net/udp-transport.ts'
+import type { MembershipOptions } from './options.ts'
+import { hostsOfSeeds } from './seeds/seed-lookup.ts'
 
 export const DEFAULT_PORT = 7_946
 const DEFAULT_BIND = `0.0.0.0:${DEFAULT_PORT}`

@@ -1,9 +1,9 @@
 /** Turns the notices of the membership module into the faults (background errors and warnings) that users see. */
 
-import { MembershipFault, type MembershipFaultCode, unreachable } from '../base/errors.js'
-import type { FaultReasons } from '../base/fault-reasons.js'
-import type { Notice } from './core/effects.js'
-import { explainResults } from './seeds/seed.js'
+import { MembershipFault, type MembershipFaultCode, unreachable } from '../base/errors.ts'
+import type { FaultReasons } from '../base/fault-reasons.ts'
+import type { Notice } from './core/effects.ts'
+import { explainResults } from './seeds/seed.ts'
 
 /**
  * Returns the fault for a notice, or undefined if the notice is internal. For a stall, `latestCall` is the last call

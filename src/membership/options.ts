@@ -1,16 +1,16 @@
 /** The option and result types of `Membership`, and the validation that does not need a socket. */
-import { ShoalError } from '../base/errors.js'
-import type { PayloadHandler } from '../base/gossip-payload.js'
-import { NAME_BYTES_MAX } from '../base/names.js'
-import type { Runtime } from '../base/runtime.js'
-import type { AdmissionHooks } from './admission/hooks.js'
-import type { DelegateProtocol, Profile, SwimConfig } from './core/config.js'
-import type { JoinResult, MemberEvent, Notice } from './core/effects.js'
-import type { SwimStats } from './core/swim-contract.js'
-import type { GossipKey } from './net/keyring.js'
-import type { PacketStats } from './net/udp-transport.js'
-import type { Resolver } from './seeds/resolver.js'
-import type { Seeds } from './seeds/seed.js'
+import { ShoalError } from '../base/errors.ts'
+import type { PayloadHandler } from '../base/gossip-payload.ts'
+import { NAME_BYTES_MAX } from '../base/names.ts'
+import type { Runtime } from '../base/runtime.ts'
+import type { AdmissionHooks } from './admission/hooks.ts'
+import type { DelegateProtocol, Profile, SwimConfig } from './core/config.ts'
+import type { JoinResult, MemberEvent, Notice } from './core/effects.ts'
+import type { SwimStats } from './core/swim-contract.ts'
+import type { GossipKey } from './net/keyring.ts'
+import type { PacketStats } from './net/udp-transport.ts'
+import type { Resolver } from './seeds/resolver.ts'
+import type { Seeds } from './seeds/seed.ts'
 
 export interface MembershipOptions extends AdmissionHooks {
   /** Nodes with different cluster names never merge. At most 255 bytes; `''` for none. It is memberlist's label. */

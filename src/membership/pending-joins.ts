@@ -1,10 +1,10 @@
 /** Tracks the joins in progress, and records their outcomes in the node's join status. */
-import type { HostPort } from '../base/address.js'
-import type { Joined } from './core/effects.js'
-import type { Driver } from './driver.js'
-import type { JoinCallback } from './seeds/join-queue.js'
-import { JoinStatus } from './seeds/join-status.js'
-import { NO_OTHER_NODE } from './seeds/seed.js'
+import type { HostPort } from '../base/address.ts'
+import type { Joined } from './core/effects.ts'
+import type { Driver } from './driver.ts'
+import type { JoinCallback } from './seeds/join-queue.ts'
+import { JoinStatus } from './seeds/join-status.ts'
+import { NO_OTHER_NODE } from './seeds/seed.ts'
 
 interface PendingJoin {
   readonly to: HostPort

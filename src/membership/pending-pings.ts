@@ -1,9 +1,9 @@
 /**
  * Tracks the pings that users start with `Membership.ping`, and settles their promises when the SWIM core reports back.
  */
-import { invalidInput, ShoalError } from '../base/errors.js'
-import { msAboveZero } from '../base/options.js'
-import type { Driver } from './driver.js'
+import { invalidInput, ShoalError } from '../base/errors.ts'
+import { msAboveZero } from '../base/options.ts'
+import type { Driver } from './driver.ts'
 
 export interface PingOptions {
   /** How long to wait for the answer, in ms. Default: the profile's `probeTimeoutMs`. */

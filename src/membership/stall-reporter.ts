@@ -9,7 +9,7 @@
  * A timer is also late after the machine has slept, because the monotonic clocks of macOS and Windows keep running. The
  * event loop spends such a pause waiting for events, whereas code that blocks the loop keeps it active.
  */
-import type { Notice } from './core/effects.js'
+import type { Notice } from './core/effects.ts'
 
 /** Other members begin to suspect a process whose event loop is blocked for longer than this. */
 const STALLED_MS = 1_000

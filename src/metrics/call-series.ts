@@ -6,10 +6,10 @@
  *
  * An error that a contract lists is a normal answer, so its series has the additional attribute `shoal.listed_error`.
  */
-import { declaredCode, isRpcError, type RpcError } from '../base/errors.js'
-import { EVENTS_SERVICE } from '../base/names.js'
-import type { CallListener, CallRequest, IncomingCall } from '../rpc/index.js'
-import { type Attributes, DurationHistogram, type DurationSink } from './histogram.js'
+import { declaredCode, isRpcError, type RpcError } from '../base/errors.ts'
+import { EVENTS_SERVICE } from '../base/names.ts'
+import type { CallListener, CallRequest, IncomingCall } from '../rpc/index.ts'
+import { type Attributes, DurationHistogram, type DurationSink } from './histogram.ts'
 
 /** Methods and pairs of pattern and group each have this limit, so that a pattern per user leaves room for methods. */
 const NAMES_MAX = 200

@@ -1,6 +1,6 @@
 /** Keeps a failing tracer, sampler or span processor from affecting calls and events. */
-import type { Guard } from '../base/faults.js'
-import type { SpanLike, TracerLike } from './spans.js'
+import type { Guard } from '../base/faults.ts'
+import type { SpanLike, TracerLike } from './spans.ts'
 
 const NO_IDS = { traceId: '', spanId: '', traceFlags: 0 }
 

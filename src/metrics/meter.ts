@@ -3,9 +3,9 @@
  * histogram measurement is recorded immediately, because OpenTelemetry has no observable histogram.
  */
 
-import type { Guard } from '../base/faults.js'
-import { type Attributes, BUCKET_BOUNDS, type DurationSink } from './histogram.js'
-import type { Instrument, NodeState, Reading } from './instruments.js'
+import type { Guard } from '../base/faults.ts'
+import { type Attributes, BUCKET_BOUNDS, type DurationSink } from './histogram.ts'
+import type { Instrument, NodeState, Reading } from './instruments.ts'
 
 /** The options with which shoal creates an OpenTelemetry instrument. */
 export interface InstrumentOptions {

@@ -1,7 +1,7 @@
 /** Renders the metrics of a node in the Prometheus text exposition format, version 0.0.4. */
 
-import { type Attributes, BUCKET_BOUNDS, type DurationHistogram } from './histogram.js'
-import { type Instrument, type NodeState, prometheusName } from './instruments.js'
+import { type Attributes, BUCKET_BOUNDS, type DurationHistogram } from './histogram.ts'
+import { type Instrument, type NodeState, prometheusName } from './instruments.ts'
 
 export const PROMETHEUS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8'
 

@@ -3,12 +3,12 @@
  * covers all attempts, and a server span on each node that serves or refuses it. An event has one producer span, and a
  * consumer span for each handler. Calls to shoal's own services have no spans.
  */
-import { asError, declaredCode, isRpcError } from '../base/errors.js'
-import { overrideHeaders } from '../base/header-collections.js'
-import { messageOf } from '../base/names.js'
-import type { PublishInSpan } from '../events/index.js'
-import { type CallSpans, currentCall, type IncomingCall, mergeHeaders, tryAddHeader } from '../rpc/index.js'
-import { hasRun, type MethodName, messagingAttributes, OTHER, SYSTEM } from './call-series.js'
+import { asError, declaredCode, isRpcError } from '../base/errors.ts'
+import { overrideHeaders } from '../base/header-collections.ts'
+import { messageOf } from '../base/names.ts'
+import type { PublishInSpan } from '../events/index.ts'
+import { type CallSpans, currentCall, type IncomingCall, mergeHeaders, tryAddHeader } from '../rpc/index.ts'
+import { hasRun, type MethodName, messagingAttributes, OTHER, SYSTEM } from './call-series.ts'
 import {
   type ContextLike,
   contextOfCaller,
@@ -18,7 +18,7 @@ import {
   type SpanContextLike,
   type SpanIds,
   spanOf,
-} from './trace-context.js'
+} from './trace-context.ts'
 
 type SpanAttributes = Record<string, string | string[]>
 

@@ -2,8 +2,8 @@
  * Propagates the OpenTelemetry context in call headers. The trace travels in the W3C `traceparent` and `tracestate`
  * headers. Baggage and any other fields are handled by the propagator that the application has registered.
  */
-import { currentCall } from '../rpc/index.js'
-import { TraceState } from './trace-state.js'
+import { currentCall } from '../rpc/index.ts'
+import { TraceState } from './trace-state.ts'
 
 export type Headers = Readonly<Record<string, string>>
 

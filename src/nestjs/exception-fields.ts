@@ -5,7 +5,7 @@
  * secrets.
  */
 import { RpcException } from '@nestjs/microservices'
-import { tryOrUndefined } from '../base/errors.js'
+import { tryOrUndefined } from '../base/errors.ts'
 
 const FIELDS_KEY = 'shoal.nestjs.fields'
 /** Larger fields are not sent, so that they do not push a response over the size limit of a message. */

@@ -3,10 +3,10 @@
  * can be a checkout as well as a feed, and an interceptor turns every handler into one. Unsubscribing would stop such a
  * handler between two side effects, or leave its later calls without their headers.
  */
-import { ABANDONED } from '../base/errors.js'
-import { LightSignal } from '../base/light-signal.js'
-import { TIMER_MS_MAX } from '../base/options.js'
-import type { CallContext, NodeClock } from '../index.js'
+import { ABANDONED } from '../base/errors.ts'
+import { LightSignal } from '../base/light-signal.ts'
+import { TIMER_MS_MAX } from '../base/options.ts'
+import type { CallContext, NodeClock } from '../index.ts'
 
 /**
  * Resolves with `first`, or when the call is cancelled. An abandoned call gets the rest of its time, unless it has no

@@ -3,9 +3,9 @@
  * event handler, so the methods of stopped services are remembered. A call can then wait for the right service while
  * that service restarts.
  */
-import { BoundedMap } from '../base/bounded-map.js'
-import type { Instance, ShoalNode } from '../index.js'
-import { eventServiceOf, methodFor, type PatternTarget, streamMethodOf, targetOf } from './pattern.js'
+import { BoundedMap } from '../base/bounded-map.ts'
+import type { Instance, ShoalNode } from '../index.ts'
+import { eventServiceOf, methodFor, type PatternTarget, streamMethodOf, targetOf } from './pattern.ts'
 
 export interface ResolvedTarget extends PatternTarget {
   /** Whether the method is a Nest handler, belongs to an ordinary service, or is not provided by any known instance. */

@@ -5,8 +5,8 @@
  * response.
  */
 import { isObservable, materialize, type Observable, type ObservableNotification, type Subscription } from 'rxjs'
-import { applyDefaultFilter, toProviderError } from './nest-failure.js'
-import { plainData, type Replacer } from './plain-data.js'
+import { applyDefaultFilter, toProviderError } from './nest-failure.ts'
+import { plainData, type Replacer } from './plain-data.ts'
 
 const DONE: IteratorResult<unknown> = { done: true, value: undefined }
 

@@ -4,9 +4,9 @@
  */
 import { BaseRpcExceptionFilter, RpcException } from '@nestjs/microservices'
 import { type Observable, throwError } from 'rxjs'
-import { isRpcError, PublicRpcError, type RpcErrorFields } from '../base/errors.js'
-import { unpackExceptions } from './exception-fields.js'
-import { plainData, type Replacer } from './plain-data.js'
+import { isRpcError, PublicRpcError, type RpcErrorFields } from '../base/errors.ts'
+import { unpackExceptions } from './exception-fields.ts'
+import { plainData, type Replacer } from './plain-data.ts'
 
 const filter = new BaseRpcExceptionFilter()
 

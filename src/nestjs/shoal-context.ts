@@ -1,6 +1,6 @@
 /** The context that a Nest handler receives through `@Ctx()`, which describes the call or event that it is handling. */
 import { BaseRpcContext } from '@nestjs/microservices'
-import type { CallContext, EventDelivery } from '../index.js'
+import type { CallContext, EventDelivery } from '../index.ts'
 
 type ContextArguments = [call: CallContext, pattern: string, delivery?: EventDelivery | undefined]
 

@@ -1,6 +1,6 @@
 /** Lets a Nest client set the options of a single call. */
-import type { WithAnyHeaders } from '../base/header-collections.js'
-import type { StreamCbOptions } from '../rpc/index.js'
+import type { WithAnyHeaders } from '../base/header-collections.ts'
+import type { StreamCbOptions } from '../rpc/index.ts'
 
 /** The options of a streaming call, without `signal` and `hedge`. To cancel a call, unsubscribe from its Observable. */
 export type ShoalRecordOptions = Omit<StreamCbOptions, 'signal' | 'hedge'>

@@ -3,10 +3,10 @@
  * call too. Event patterns become subscriptions.
  */
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices'
-import { systemClock } from '../base/clock.js'
-import { invalidInput } from '../base/errors.js'
-import { checkOptions, nameRule, type Rules, TIMER_MS_MAX, unchecked, waitLimit } from '../base/options.js'
-import { within } from '../base/promises.js'
+import { systemClock } from '../base/clock.ts'
+import { invalidInput } from '../base/errors.ts'
+import { checkOptions, nameRule, type Rules, TIMER_MS_MAX, unchecked, waitLimit } from '../base/options.ts'
+import { within } from '../base/promises.ts'
 import {
   currentCall,
   type DeliveryHandler,
@@ -22,12 +22,12 @@ import {
   type SubscribeOptions,
   type Subscription,
   stream,
-} from '../index.js'
-import { packException } from './exception-fields.js'
-import { untilFirstResponse } from './first-response.js'
-import { HandlerResponses } from './handler-responses.js'
-import { internalError } from './nest-failure.js'
-import { NodeHandle, type NodeSource, type ShoalEvents } from './node-handle.js'
+} from '../index.ts'
+import { packException } from './exception-fields.ts'
+import { untilFirstResponse } from './first-response.ts'
+import { HandlerResponses } from './handler-responses.ts'
+import { internalError } from './nest-failure.ts'
+import { NodeHandle, type NodeSource, type ShoalEvents } from './node-handle.ts'
 import {
   assertNamesService,
   DEFAULT_SERVICE,
@@ -36,9 +36,9 @@ import {
   methodNameOf,
   streamMethodOf,
   targetOf,
-} from './pattern.js'
-import { plainCollections, unchanged } from './plain-data.js'
-import { ShoalContext } from './shoal-context.js'
+} from './pattern.ts'
+import { plainCollections, unchanged } from './plain-data.ts'
+import { ShoalContext } from './shoal-context.ts'
 
 /** Options of {@link ShoalServer}. */
 export interface ShoalServerOptions {

@@ -1,9 +1,9 @@
 /** Implements `getInstances`. This file is separate from `directory.ts`, which the CLI loads without the RPC code. */
-import { checkValue, mustBe } from '../base/options.js'
-import type { Instance, Registry } from '../registry/index.js'
-import { type AffinityKey, type ServiceRef, selectionForKey } from '../rpc/index.js'
-import { criteriaFor, type Routing } from './directory.js'
-import { nameOf } from './service-names.js'
+import { checkValue, mustBe } from '../base/options.ts'
+import type { Instance, Registry } from '../registry/index.ts'
+import { type AffinityKey, type ServiceRef, selectionForKey } from '../rpc/index.ts'
+import { criteriaFor, type Routing } from './directory.ts'
+import { nameOf } from './service-names.ts'
 
 const keyRule = mustBe('a string, number or bigint', (key) => ['string', 'number', 'bigint'].includes(typeof key))
 

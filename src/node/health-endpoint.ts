@@ -4,11 +4,11 @@
  * size are limited. `node:http` is loaded only if the endpoint is used.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import { formatHostPort, type HostPort } from '../base/address.js'
-import { builtinModule } from '../base/platform.js'
-import { bindFirstFree, type HostPortRange } from '../base/port-range.js'
-import { PROMETHEUS_CONTENT_TYPE } from '../metrics/prometheus-text.js'
-import type { NodeHealth } from './health.js'
+import { formatHostPort, type HostPort } from '../base/address.ts'
+import { builtinModule } from '../base/platform.ts'
+import { bindFirstFree, type HostPortRange } from '../base/port-range.ts'
+import { PROMETHEUS_CONTENT_TYPE } from '../metrics/prometheus-text.ts'
+import type { NodeHealth } from './health.ts'
 
 const CONNECTIONS_MAX = 64
 const REQUEST_TIMEOUT_MS = 5_000

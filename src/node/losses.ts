@@ -1,9 +1,9 @@
 /** Counts and reports the loss of work that no caller waits for: resolved one-way calls, and handlers of events. */
-import type { Clock, Timer } from '../base/clock.js'
-import { addCount } from '../base/counters.js'
-import { RpcError, type ShoalError } from '../base/errors.js'
-import { createFault, FAULT_INTERVAL_MS } from '../base/faults.js'
-import { type CallRequest, callError, type IncomingCall, type Losses, nameOf } from '../rpc/index.js'
+import type { Clock, Timer } from '../base/clock.ts'
+import { addCount } from '../base/counters.ts'
+import { RpcError, type ShoalError } from '../base/errors.ts'
+import { createFault, FAULT_INTERVAL_MS } from '../base/faults.ts'
+import { type CallRequest, callError, type IncomingCall, type Losses, nameOf } from '../rpc/index.ts'
 
 const NAMES_MAX = 10
 

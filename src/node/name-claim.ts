@@ -3,9 +3,9 @@
  * node's name is resolved, and rejects if another node keeps the name. A running node that loses its name leaves the
  * cluster.
  */
-import { ShoalError } from '../base/errors.js'
-import type { Membership, Notice } from '../membership/index.js'
-import { LEAVE_TIMEOUT_MS } from './shutdown/node-lifecycle.js'
+import { ShoalError } from '../base/errors.ts'
+import type { Membership, Notice } from '../membership/index.ts'
+import { LEAVE_TIMEOUT_MS } from './shutdown/node-lifecycle.ts'
 
 export class NameClaim {
   readonly #name: string

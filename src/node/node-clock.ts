@@ -1,9 +1,9 @@
 /**
  * The clock that a node offers to libraries as `node.clock`. It wraps the node's internal clock and owns the timers.
  */
-import { ChurnSet } from '../base/churn-map.js'
-import type { Clock, Timer } from '../base/clock.js'
-import { abortSignal, checkOptions, checkValue, TIMER_MS_MAX, waitLimit } from '../base/options.js'
+import { ChurnSet } from '../base/churn-map.ts'
+import type { Clock, Timer } from '../base/clock.ts'
+import { abortSignal, checkOptions, checkValue, TIMER_MS_MAX, waitLimit } from '../base/options.ts'
 
 /** The clock of a node. In `shoal/testing` it runs on the virtual time of the test network. */
 export interface NodeClock {

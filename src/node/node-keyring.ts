@@ -3,8 +3,8 @@
  * the keys. Each change is then applied to RPC, and the seeds are retried, because they may have rejected the previous
  * keys.
  */
-import type { GossipKey, KeyringControl, Membership } from '../membership/index.js'
-import type { Rpc } from '../rpc/index.js'
+import type { GossipKey, KeyringControl, Membership } from '../membership/index.ts'
+import type { Rpc } from '../rpc/index.ts'
 
 export function createNodeKeyring(membership: Membership, rpc: Rpc): KeyringControl {
   const { keyring } = membership

@@ -1,7 +1,7 @@
 /** Gives each node and client its memory budget. */
-import { BUDGET, MemoryBudget } from '../base/memory-budget.js'
-import type { Runtime } from '../base/runtime.js'
-import { machineBytes, memoryUsage } from './diagnostics/process-usage.js'
+import { BUDGET, MemoryBudget } from '../base/memory-budget.ts'
+import type { Runtime } from '../base/runtime.ts'
+import { machineBytes, memoryUsage } from './diagnostics/process-usage.ts'
 
 /**
  * All nodes and clients of a thread share one budget, as they share its heap, even if they come from the ESM and the

@@ -1,7 +1,7 @@
 /** Measures how long each service has had no running instance, for the option `failFastAfter`. */
-import { BoundedMap } from '../base/bounded-map.js'
-import { isBuiltIn } from '../base/names.js'
-import type { RegistryEvent, ServiceSource } from '../registry/index.js'
+import { BoundedMap } from '../base/bounded-map.ts'
+import { isBuiltIn } from '../base/names.ts'
+import type { RegistryEvent, ServiceSource } from '../registry/index.ts'
 
 const SERVICES_MAX = 10_000
 

@@ -1,6 +1,6 @@
 /** Validates and resolves references to services, which users pass as a name or as a contract. */
-import { mustBe, type Rule } from '../base/options.js'
-import { isContract, type ServiceRef } from '../rpc/index.js'
+import { mustBe, type Rule } from '../base/options.ts'
+import { isContract, type ServiceRef } from '../rpc/index.ts'
 
 export function nameOf(service: ServiceRef): string {
   return isContract(service) ? service.name : service

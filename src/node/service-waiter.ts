@@ -1,14 +1,14 @@
 /** Implements `waitForServices` and `watch`: validates the arguments, and passes them to the registry. */
-import { abortSignal, checkOptions, checkValue, unchecked } from '../base/options.js'
-import { incompatibilityOf, isCompatible } from '../base/versions.js'
-import type { NodeMetrics } from '../metrics/node-metrics.js'
-import type { Instance, ServiceSource, ServiceWatch, WaitOptions } from '../registry/index.js'
-import { Watch, waitForServices } from '../registry/index.js'
-import { type Contract, isContract, type ServiceRef } from '../rpc/index.js'
-import type { ResolvedOptions } from './options/resolve-options.js'
-import { nameOf, serviceList } from './service-names.js'
-import type { WaitForServicesOptions, WatchOptions } from './services/operation-options.js'
-import type { NodeLifecycle } from './shutdown/node-lifecycle.js'
+import { abortSignal, checkOptions, checkValue, unchecked } from '../base/options.ts'
+import { incompatibilityOf, isCompatible } from '../base/versions.ts'
+import type { NodeMetrics } from '../metrics/node-metrics.ts'
+import type { Instance, ServiceSource, ServiceWatch, WaitOptions } from '../registry/index.ts'
+import { Watch, waitForServices } from '../registry/index.ts'
+import { type Contract, isContract, type ServiceRef } from '../rpc/index.ts'
+import type { ResolvedOptions } from './options/resolve-options.ts'
+import { nameOf, serviceList } from './service-names.ts'
+import type { WaitForServicesOptions, WatchOptions } from './services/operation-options.ts'
+import type { NodeLifecycle } from './shutdown/node-lifecycle.ts'
 
 export interface ServiceWaiterParts extends Required<Pick<WaitOptions, 'setTimer' | 'whyMissing'>> {
   readonly source: ServiceSource

@@ -5,14 +5,14 @@
  * state diagram.
  */
 
-import { isShoalError } from '../base/errors.js'
-import type { FaultReasons } from '../base/fault-reasons.js'
-import { reportTakeover } from './interruptions.js'
-import type { Lease } from './lease.js'
-import { countGrants, isConflict, REPLY_TIMEOUT_MS, type Reply } from './lease-client.js'
-import { ARBITER_COUNT } from './roster.js'
-import { LEAVING, type Run, type RunParts } from './run.js'
-import { reservePollMs, WAKE_SPACING_MS } from './standbys.js'
+import { isShoalError } from '../base/errors.ts'
+import type { FaultReasons } from '../base/fault-reasons.ts'
+import { reportTakeover } from './interruptions.ts'
+import type { Lease } from './lease.ts'
+import { countGrants, isConflict, REPLY_TIMEOUT_MS, type Reply } from './lease-client.ts'
+import { ARBITER_COUNT } from './roster.ts'
+import { LEAVING, type Run, type RunParts } from './run.ts'
+import { reservePollMs, WAKE_SPACING_MS } from './standbys.ts'
 
 /**
  * A round of claims stops after this time, when its first claims expire. It is enough to skip three unresponsive

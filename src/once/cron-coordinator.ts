@@ -1,16 +1,16 @@
 /**
  * The run coordinator for node-cron 4.6 and newer, which runs each `distributed` task in one process of the cluster.
  */
-import { callable, checkOptions, checkValue, flag, type Rules, waitLimit } from '../base/options.js'
-import { ignoreRejection } from '../base/promises.js'
-import type { ShoalNode } from '../index.js'
-import { type CronTask, hasNoOverlap, observeRun } from './cron-task.js'
-import { taskNameOf } from './job-log.js'
-import { LOCK_ID_PREFIX, type Outcome } from './lease.js'
-import { participantOf } from './participant.js'
-import type { Run } from './run.js'
-import { idRule, type OnceOptions, QUORUM_RULES, REMEMBER_MS, rememberRule } from './run-once.js'
-import { SkippedTimes } from './skipped-times.js'
+import { callable, checkOptions, checkValue, flag, type Rules, waitLimit } from '../base/options.ts'
+import { ignoreRejection } from '../base/promises.ts'
+import type { ShoalNode } from '../index.ts'
+import { type CronTask, hasNoOverlap, observeRun } from './cron-task.ts'
+import { taskNameOf } from './job-log.ts'
+import { LOCK_ID_PREFIX, type Outcome } from './lease.ts'
+import { participantOf } from './participant.ts'
+import type { Run } from './run.ts'
+import { idRule, type OnceOptions, QUORUM_RULES, REMEMBER_MS, rememberRule } from './run-once.ts'
+import { SkippedTimes } from './skipped-times.ts'
 
 /** Options of {@link cronCoordinator}. */
 export interface CronOptions extends Omit<OnceOptions, 'retry'> {

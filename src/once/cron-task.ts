@@ -2,9 +2,9 @@
  * Observes the tasks of node-cron. node-cron passes its coordinator neither the outcome of a run nor the options of the
  * task, and it never calls `onComplete` for some runs. All of this can be learned from the task object.
  */
-import { ignoreRejection, runGuarded } from '../base/promises.js'
-import { taskNameOf } from './job-log.js'
-import type { Outcome } from './lease.js'
+import { ignoreRejection, runGuarded } from '../base/promises.ts'
+import { taskNameOf } from './job-log.ts'
+import type { Outcome } from './lease.ts'
 
 /** The part of node-cron's `ScheduledTask` that `cronCoordinator` uses. */
 export interface CronTask {

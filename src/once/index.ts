@@ -1,8 +1,8 @@
 /** `shoal/once`: scheduled jobs that run on one node of the cluster, and best-effort leader election. */
 
-export { type CronOptions, cronCoordinator, type RunCoordinator } from './cron-coordinator.js'
-export type { CronContext, CronTask } from './cron-task.js'
-export { type KeepOptions, keepOne, type Worker } from './keep-one.js'
+export { type CronOptions, cronCoordinator, type RunCoordinator } from './cron-coordinator.ts'
+export type { CronContext, CronTask } from './cron-task.ts'
+export { type KeepOptions, keepOne, type Worker } from './keep-one.ts'
 export {
   type NotRunReason,
   type OnceOptions,
@@ -10,4 +10,4 @@ export {
   type QuorumOptions,
   runOnce,
   type WorkContext,
-} from './run-once.js'
+} from './run-once.ts'

@@ -3,10 +3,10 @@
  * arbiter, or by the node that takes the run over before that arbiter has noticed the loss. If the last
  * participant leaves, it reports its unfinished runs itself.
  */
-import { createFault } from '../base/faults.js'
-import { hasSameOwner, isInterrupted, isWorkerId, type Lease, type LeaseOwner } from './lease.js'
-import { FREE_TTL_MS, type OnceParts } from './lease-client.js'
-import type { LeaseTable } from './lease-table.js'
+import { createFault } from '../base/faults.ts'
+import { hasSameOwner, isInterrupted, isWorkerId, type Lease, type LeaseOwner } from './lease.ts'
+import { FREE_TTL_MS, type OnceParts } from './lease-client.ts'
+import type { LeaseTable } from './lease-table.ts'
 
 /** An interrupted run with `retry` is reported as `NOT_RUN` if no node has claimed its ID after this time. */
 const TAKEOVER_LIMIT_MS = 10_000

@@ -2,7 +2,7 @@
  * Tracks the last run, the last success and the last failure of each job, on any node, and counts this node's outcomes
  * and missed runs. The metrics and `shoal runs` show them.
  */
-import type { Metric, NodeClock } from '../index.js'
+import type { Metric, NodeClock } from '../index.ts'
 import {
   hasSameOwner,
   isWorkerId,
@@ -11,7 +11,7 @@ import {
   OUTCOMES,
   type Outcome,
   WORKER_ID_PREFIX,
-} from './lease.js'
+} from './lease.ts'
 
 /** An element of the result of the method `jobs`. */
 export interface JobStatus {

@@ -1,17 +1,17 @@
 /** Leader election: keeps one instance of a long-running worker active somewhere in the cluster. */
 
-import { asError } from '../base/errors.js'
-import { createFault } from '../base/faults.js'
-import { messageOf } from '../base/names.js'
-import { checkOptions, checkValue, flag, ms, type Rules } from '../base/options.js'
-import type { ShoalNode } from '../index.js'
-import { WORKER_HEALTHY_MS } from './job-log.js'
-import { type Outcome, WORKER_ID_PREFIX } from './lease.js'
-import { RUNNING_TTL_MS } from './lease-client.js'
-import { abortOnRead } from './lease-deadline.js'
-import { type LeaseRequest, participantOf } from './participant.js'
-import type { Run } from './run.js'
-import { idRule, QUORUM_RULES, type QuorumOptions, type WorkContext } from './run-once.js'
+import { asError } from '../base/errors.ts'
+import { createFault } from '../base/faults.ts'
+import { messageOf } from '../base/names.ts'
+import { checkOptions, checkValue, flag, ms, type Rules } from '../base/options.ts'
+import type { ShoalNode } from '../index.ts'
+import { WORKER_HEALTHY_MS } from './job-log.ts'
+import { type Outcome, WORKER_ID_PREFIX } from './lease.ts'
+import { RUNNING_TTL_MS } from './lease-client.ts'
+import { abortOnRead } from './lease-deadline.ts'
+import { type LeaseRequest, participantOf } from './participant.ts'
+import type { Run } from './run.ts'
+import { idRule, QUORUM_RULES, type QuorumOptions, type WorkContext } from './run-once.ts'
 
 /** Options of {@link keepOne}. */
 export interface KeepOptions extends QuorumOptions {

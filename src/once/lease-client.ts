@@ -1,12 +1,12 @@
 /** The owner's side of the lease protocol: creates the leases of this node's runs, and sends them to arbiters. */
-import { BoundedMap } from '../base/bounded-map.js'
-import { asError } from '../base/errors.js'
-import type { ShoalNode } from '../index.js'
-import type { JobLog } from './job-log.js'
-import { hasSameOwner, isLease, type Lease, type LeaseOwner, ONCE_SERVICE, type Outcome } from './lease.js'
-import { type LeaseClock, TICK_MS } from './lease-clock.js'
-import { reportReplacedReply } from './replaced-replies.js'
-import type { Roster } from './roster.js'
+import { BoundedMap } from '../base/bounded-map.ts'
+import { asError } from '../base/errors.ts'
+import type { ShoalNode } from '../index.ts'
+import type { JobLog } from './job-log.ts'
+import { hasSameOwner, isLease, type Lease, type LeaseOwner, ONCE_SERVICE, type Outcome } from './lease.ts'
+import { type LeaseClock, TICK_MS } from './lease-clock.ts'
+import { reportReplacedReply } from './replaced-replies.ts'
+import type { Roster } from './roster.ts'
 
 export const REPLY_TIMEOUT_MS = 1_000
 const SUSPECT_REPLY_TIMEOUT_MS = 300

@@ -3,7 +3,7 @@
  * receive renewals, so if the stall counted, the arbiter would resume with all leases expired and grant them a second
  * time. The same would happen if the clock jumped ahead, for example when a virtual machine is resumed.
  */
-import type { NodeClock } from '../index.js'
+import type { NodeClock } from '../index.ts'
 
 /** The interval between two calls of `tick`, and so the most that one stall or jump can add to this clock. */
 export const TICK_MS = 1_000

@@ -3,7 +3,7 @@
  * on the node's own clock, which keeps running during a stall, and from the moment at which a renewal was sent. It
  * therefore passes before the lease expires at any arbiter that has stored that renewal.
  */
-import type { NodeClock } from '../index.js'
+import type { NodeClock } from '../index.ts'
 
 export class LeaseDeadline {
   readonly #clock: NodeClock

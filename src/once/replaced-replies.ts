@@ -1,6 +1,6 @@
 /** Reports replies that no arbiter can have sent. Such a reply may hide the lease of another node. */
-import { createFault, FaultLimiter } from '../base/faults.js'
-import type { ShoalNode } from '../index.js'
+import { createFault, FaultLimiter } from '../base/faults.ts'
+import type { ShoalNode } from '../index.ts'
 
 const MESSAGE = `middleware has replaced a reply of the service 'shoal.once', so a job or worker may run on several nodes; on every node, begin the middleware in 'use' and 'useOutgoing' with: if (call.service.startsWith('shoal.')) return next()`
 const limiters = new WeakMap<ShoalNode, FaultLimiter>()

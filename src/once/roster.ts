@@ -2,8 +2,8 @@
  * This node's view of the participants, which are the live nodes that provide the service `shoal.once`. The three
  * oldest participants are the arbiters. The roster also decides whether the participants that responded form a quorum.
  */
-import type { Member, ShoalNode } from '../index.js'
-import { ONCE_SERVICE } from './lease.js'
+import type { Member, ShoalNode } from '../index.ts'
+import { ONCE_SERVICE } from './lease.ts'
 
 export const ARBITER_COUNT = 3
 

@@ -1,10 +1,10 @@
 /** Runs a piece of work on one node of the cluster. */
-import { checkOptions, checkValue, flag, integer, ms, mustBe, type Rule, type Rules } from '../base/options.js'
-import type { ShoalNode } from '../index.js'
-import type { AcquisitionResult } from './acquisition.js'
-import { ID_LENGTH_MAX, type Outcome, TTL_MS_MAX } from './lease.js'
-import { participantOf } from './participant.js'
-import { LEAVING } from './run.js'
+import { checkOptions, checkValue, flag, integer, ms, mustBe, type Rule, type Rules } from '../base/options.ts'
+import type { ShoalNode } from '../index.ts'
+import type { AcquisitionResult } from './acquisition.ts'
+import { ID_LENGTH_MAX, type Outcome, TTL_MS_MAX } from './lease.ts'
+import { participantOf } from './participant.ts'
+import { LEAVING } from './run.ts'
 
 /** The quorum option, which all functions of `shoal/once` accept. */
 export interface QuorumOptions {

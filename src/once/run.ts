@@ -2,9 +2,9 @@
  * The state machine of a lease that this node holds. It renews the lease while the work runs, aborts the work if the
  * lease is in doubt, and releases the lease when the work is over. README.md has the state diagram.
  */
-import { detached } from '../rpc/index.js'
-import { isLastParticipant, reportInterruption, reportNoSuccessor } from './interruptions.js'
-import { isInterrupted, isWorkerId, type Lease, type LeaseOwner, type Outcome } from './lease.js'
+import { detached } from '../rpc/index.ts'
+import { isLastParticipant, reportInterruption, reportNoSuccessor } from './interruptions.ts'
+import { isInterrupted, isWorkerId, type Lease, type LeaseOwner, type Outcome } from './lease.ts'
 import {
   countGrants,
   isConflict,
@@ -13,8 +13,8 @@ import {
   type OnceParts,
   type Reply,
   RUNNING_TTL_MS,
-} from './lease-client.js'
-import { LeaseDeadline } from './lease-deadline.js'
+} from './lease-client.ts'
+import { LeaseDeadline } from './lease-deadline.ts'
 
 export const LEAVING = 'this node is leaving'
 /**

@@ -2,10 +2,10 @@
  * Reports a run that keeps the lock of a `noOverlap` task for so long that scheduled times are skipped. The run's own
  * node knows of every skipped time. Because its event loop may be blocked, the nodes that find the lock taken count too.
  */
-import { BoundedMap } from '../base/bounded-map.js'
-import { createFault } from '../base/faults.js'
-import type { ShoalNode } from '../index.js'
-import type { JobLog } from './job-log.js'
+import { BoundedMap } from '../base/bounded-map.ts'
+import { createFault } from '../base/faults.ts'
+import type { ShoalNode } from '../index.ts'
+import type { JobLog } from './job-log.ts'
 
 /** The first report comes after this many skipped times in a row, and another whenever their number has doubled. */
 const SKIPS_BEFORE_REPORT = 3

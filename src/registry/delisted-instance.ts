@@ -2,10 +2,10 @@
  * Adds this node's delisted instance to the candidates of a call that this node makes. It is a fallback:
  * healthy instances elsewhere come first, so that a leaving node exits sooner and keys go where all other nodes send them.
  */
-import type { ServiceEndpoint } from './records/effects.js'
-import type { Instance } from './records/record.js'
-import type { ClusterView } from './view/cluster-view.js'
-import { matches, type SelectionWish } from './view/selection.js'
+import type { ServiceEndpoint } from './records/effects.ts'
+import type { Instance } from './records/record.ts'
+import type { ClusterView } from './view/cluster-view.ts'
+import { matches, type SelectionWish } from './view/selection.ts'
 
 interface Query {
   readonly view: Pick<ClusterView, 'endpoint' | 'suspects'>

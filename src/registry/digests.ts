@@ -3,8 +3,8 @@
  * and this file finds the record sets that are missing or outdated there. Sets beyond the byte budget wait for a later
  * push/pull.
  */
-import type { DigestEntry, RecordSet } from './records/messages.js'
-import type { NodeRecords } from './records/node-records.js'
+import type { DigestEntry, RecordSet } from './records/messages.ts'
+import type { NodeRecords } from './records/node-records.ts'
 
 // The approximate size of a set's own fields, so that empty sets also count against the budget.
 const SET_OVERHEAD_BYTES = 64

@@ -4,12 +4,12 @@
  * a push/pull. The caller owns the timer.
  */
 
-import { type Random, randomInt } from '../base/random.js'
-import { encodeMessage } from './records/codec.js'
-import { setHash } from './records/content-hash.js'
-import type { RegistryEffect } from './records/effects.js'
-import type { RegistryMessage, SetHash } from './records/messages.js'
-import type { ClusterView } from './view/cluster-view.js'
+import { type Random, randomInt } from '../base/random.ts'
+import { encodeMessage } from './records/codec.ts'
+import { setHash } from './records/content-hash.ts'
+import type { RegistryEffect } from './records/effects.ts'
+import type { RegistryMessage, SetHash } from './records/messages.ts'
+import type { ClusterView } from './view/cluster-view.ts'
 
 interface HashCheckParts {
   readonly node: string

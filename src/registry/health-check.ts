@@ -2,7 +2,7 @@
  * Validates a service's health check options, and decides when consecutive failures or successes change its health.
  * This file is pure: the node runs the checks and owns the timers.
  */
-import { callable, checkValue, fields, integer, or, type Rules, TIMER_MS_MAX } from '../base/options.js'
+import { callable, checkValue, fields, integer, or, type Rules, TIMER_MS_MAX } from '../base/options.ts'
 
 /**
  * Checks the service. It fails if this throws, rejects, exceeds `timeout`, or gives `false` or an HTTP response with a

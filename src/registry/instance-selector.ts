@@ -3,10 +3,10 @@
  * selection keeps between calls: round-robin counters and cached candidate lists. The policies
  * themselves are in `view/selection.ts`.
  */
-import type { ServiceEndpoint } from './records/effects.js'
-import type { Instance } from './records/record.js'
-import type { RegistryOptions } from './registry-options.js'
-import type { ClusterView } from './view/cluster-view.js'
+import type { ServiceEndpoint } from './records/effects.ts'
+import type { Instance } from './records/record.ts'
+import type { RegistryOptions } from './registry-options.ts'
+import type { ClusterView } from './view/cluster-view.ts'
 import {
   firstByPolicy,
   hasFastPath,
@@ -17,8 +17,8 @@ import {
   type SelectionContext,
   type SelectionWish,
   selectInstances,
-} from './view/selection.js'
-import { ShortlistCache } from './view/shortlist-cache.js'
+} from './view/selection.ts'
+import { ShortlistCache } from './view/shortlist-cache.ts'
 
 /**
  * If the fast path finds no instance, `candidates` runs the user's `where` filter again. Below this number of instances

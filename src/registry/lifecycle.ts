@@ -2,8 +2,8 @@
  * The state machine of one locally provided service. From the operator's commands and from reported events, it derives
  * the service's status and the hook to run next. It is pure: the node runs the hooks and owns the timers.
  */
-import { unreachable } from '../base/errors.js'
-import type { ServiceStatus } from './records/record.js'
+import { unreachable } from '../base/errors.ts'
+import type { ServiceStatus } from './records/record.ts'
 
 /**
  * The requested state of a service: `active` runs it, `pause` keeps it started but rejects calls, and `inactive` stops

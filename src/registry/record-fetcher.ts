@@ -9,11 +9,11 @@
  * If a fetch fails, the next holder is asked at once. If a fetch is not answered, the next holder is asked at the next
  * tick. The owner is the last resort.
  */
-import { encodeMessage } from './records/codec.js'
-import type { RegistryEffect } from './records/effects.js'
-import type { Change, DeltaRequest, DigestEntry } from './records/messages.js'
-import type { NodeRecords } from './records/node-records.js'
-import type { ClusterView } from './view/cluster-view.js'
+import { encodeMessage } from './records/codec.ts'
+import type { RegistryEffect } from './records/effects.ts'
+import type { Change, DeltaRequest, DigestEntry } from './records/messages.ts'
+import type { NodeRecords } from './records/node-records.ts'
+import type { ClusterView } from './view/cluster-view.ts'
 
 interface RecordFetcherParts {
   readonly node: string

@@ -1,7 +1,7 @@
 /** The options of a registry, and the snapshot that `inspect` returns. */
-import type { Random } from '../base/random.js'
-import type { RecheckCounts } from './hash-check.js'
-import type { Sha256 } from './records/meta-fetcher.js'
+import type { Random } from '../base/random.ts'
+import type { RecheckCounts } from './hash-check.ts'
+import type { Sha256 } from './records/meta-fetcher.ts'
 
 export interface RegistryOptions {
   readonly node: string

@@ -2,8 +2,8 @@
  * An async iterator over the changes of one service. It first yields the current instances as `up` events, and then
  * every change. It is subscribed from the first `next()` until the loop ends, the signal aborts or the node closes.
  */
-import type { ServiceSource } from './feed.js'
-import type { RegistryEvent } from './records/effects.js'
+import type { ServiceSource } from './feed.ts'
+import type { RegistryEvent } from './records/effects.ts'
 
 /** The changes of one service, for `for await`. Use one watch for each loop. */
 export interface ServiceWatch extends AsyncIterator<RegistryEvent, undefined, undefined> {

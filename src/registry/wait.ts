@@ -2,9 +2,9 @@
  * Waits until services have enough instances: driven by events, without polling, with one deadline for the whole list.
  * All timers and listeners are removed when the promise settles.
  */
-import { ShoalError, WaitTimeoutError } from '../base/errors.js'
-import { abortSignal, checkValue, integer, waitLimit } from '../base/options.js'
-import type { FeedListener, ServiceSource } from './feed.js'
+import { ShoalError, WaitTimeoutError } from '../base/errors.ts'
+import { abortSignal, checkValue, integer, waitLimit } from '../base/options.ts'
+import type { FeedListener, ServiceSource } from './feed.ts'
 
 /** Runs the callback once after `ms`. Returns a function that cancels it. */
 export type SetTimer = (callback: () => void, ms: number) => () => void

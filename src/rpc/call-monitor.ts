@@ -2,9 +2,9 @@
  * Times each outgoing and incoming call of a node once, and reports it to the listeners, to the span tracer and to the
  * tracing channels. While nothing observes calls, a call is not timed, and costs only a few checks.
  */
-import { isRpcError, RpcError } from '../base/errors.js'
-import { ITEM_TIMED_OUT } from './api/call-failure.js'
-import type { CallRequest } from './api/call-request.js'
+import { isRpcError, RpcError } from '../base/errors.ts'
+import { ITEM_TIMED_OUT } from './api/call-failure.ts'
+import type { CallRequest } from './api/call-request.ts'
 import {
   type CallTrace,
   callChannel,
@@ -13,7 +13,7 @@ import {
   TracedCall,
   traceCall,
   traceOutcome,
-} from './call-traces.js'
+} from './call-traces.ts'
 import {
   type Call,
   type EndCall,
@@ -21,9 +21,9 @@ import {
   type MakeCall,
   notifyingEnd,
   type OutgoingMonitor,
-} from './calls/call.js'
-import { PROBE_METHOD } from './measuring/call-counters.js'
-import type { CallServer, IncomingCall } from './serving/incoming-call.js'
+} from './calls/call.ts'
+import { PROBE_METHOD } from './measuring/call-counters.ts'
+import type { CallServer, IncomingCall } from './serving/incoming-call.ts'
 
 /** Receives each call that has ended. Its functions must not throw. */
 export interface CallListener {

@@ -3,11 +3,11 @@
  * adds no trace headers: subscribers add their own.
  */
 import { type TracingChannel, tracingChannel } from 'node:diagnostics_channel'
-import type { Outcome } from './api/call-request.js'
-import type { Call, MakeCall } from './calls/call.js'
-import { NO_HEADERS } from './wire/envelope.js'
-import { type Headers, tryAddHeader } from './wire/headers.js'
-import type { CallerIdentity } from './wire/hello.js'
+import type { Outcome } from './api/call-request.ts'
+import type { Call, MakeCall } from './calls/call.ts'
+import { NO_HEADERS } from './wire/envelope.ts'
+import { type Headers, tryAddHeader } from './wire/headers.ts'
+import type { CallerIdentity } from './wire/hello.ts'
 
 /**
  * An outgoing call, as published on the `node:diagnostics_channel` tracing channel `shoal:rpc:call`. All events of one

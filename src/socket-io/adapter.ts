@@ -4,15 +4,15 @@
  * acknowledgements of a server that has died.
  */
 import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter'
-import { ChurnSet } from '../base/churn-map.js'
-import { asError, invalidInput } from '../base/errors.js'
-import { budgetOf } from '../base/memory-budget.js'
-import { checkOptions, checkValue, mustBe } from '../base/options.js'
-import type { ShoalNode } from '../index.js'
-import type { Command } from './message.js'
-import { isReleased, isReleasing, releaseClients, releaseSocket } from './release.js'
-import { Servers } from './servers.js'
-import { type SavedSession, Sessions } from './sessions.js'
+import { ChurnSet } from '../base/churn-map.ts'
+import { asError, invalidInput } from '../base/errors.ts'
+import { budgetOf } from '../base/memory-budget.ts'
+import { checkOptions, checkValue, mustBe } from '../base/options.ts'
+import type { ShoalNode } from '../index.ts'
+import type { Command } from './message.ts'
+import { isReleased, isReleasing, releaseClients, releaseSocket } from './release.ts'
+import { Servers } from './servers.ts'
+import { type SavedSession, Sessions } from './sessions.ts'
 
 /** Options of {@link createAdapter}. */
 export interface AdapterOptions {

@@ -5,9 +5,9 @@
  */
 
 import { isAnyArrayBuffer, isDate } from 'node:util/types'
-import { ShoalError } from '../base/errors.js'
-import { copyOf } from '../base/index-keys.js'
-import { unpooled } from '../base/owned-bytes.js'
+import { ShoalError } from '../base/errors.ts'
+import { copyOf } from '../base/index-keys.ts'
+import { unpooled } from '../base/owned-bytes.ts'
 
 const KINDS = ['emit', 'join', 'leave', 'disconnect', 'fetch', 'serverEmit'] as const
 

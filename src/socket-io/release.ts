@@ -3,8 +3,8 @@
  * more use. It closes their transports and sends no Socket.IO disconnect packet, because a client that receives such a
  * packet does not reconnect.
  */
-import { asError } from '../base/errors.js'
-import type { ShoalNode } from '../index.js'
+import { asError } from '../base/errors.ts'
+import type { ShoalNode } from '../index.ts'
 
 type Listener = (...args: unknown[]) => unknown
 

@@ -7,8 +7,8 @@
  * has missed a discarded event.
  */
 import type { BroadcastOptions, Session } from 'socket.io-adapter'
-import type { MemoryBudget } from '../base/memory-budget.js'
-import { sizeOf } from '../base/value-size.js'
+import type { MemoryBudget } from '../base/memory-budget.ts'
+import { sizeOf } from '../base/value-size.ts'
 
 /** What Socket.IO saves of a client. `sid` is the socket ID, and `pid` is a secret that only the client knows. */
 export type SavedSession = Omit<Session, 'missedPackets'>

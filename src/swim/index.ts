@@ -3,4 +3,4 @@
  * the class.
  */
 
-export { Swim as default } from './swim.js'
+export { Swim as default } from './swim.ts'

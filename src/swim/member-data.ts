@@ -1,6 +1,6 @@
 /** Converts members to the format of the npm package `swim`, and stores that package's `meta` in a tag. */
-import { ShoalError } from '../base/errors.js'
-import type { Member } from '../membership/index.js'
+import { ShoalError } from '../base/errors.ts'
+import type { Member } from '../membership/index.ts'
 
 // A type alias rather than an interface, so that users' declaration files can inline it: `shoal/swim` does not export
 // it.

@@ -1,10 +1,10 @@
 /**
  * Validates the options of the npm package `swim`, translates them to membership options, and warns about ignored ones.
  */
-import { tryParseHostPort } from '../base/address.js'
-import { invalidOption } from '../base/errors.js'
-import { type Runtime, systemRuntime } from '../base/runtime.js'
-import { isLoopback, type MembershipOptions } from '../membership/index.js'
+import { tryParseHostPort } from '../base/address.ts'
+import { invalidOption } from '../base/errors.ts'
+import { type Runtime, systemRuntime } from '../base/runtime.ts'
+import { isLoopback, type MembershipOptions } from '../membership/index.ts'
 
 /** Options of the `Swim` constructor. */
 export interface SwimOptions<Meta = unknown> {

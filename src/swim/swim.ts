@@ -3,11 +3,11 @@
  * failure detection. The class extends `EventEmitter` because programs written for that package expect it.
  */
 import { EventEmitter } from 'node:events'
-import { type MemberEvent, Membership, TAG_BOOT_ID } from '../membership/index.js'
-import { makeBootId } from '../registry/index.js'
-import { InvalidStateError, JoinFailedError, ListenFailedError } from './errors.js'
-import { checksumOf, dataOf, type SwimMember, tagsOf } from './member-data.js'
-import { membershipOptions, type OwnOptions, type SwimOptions, warnOfIgnored } from './options.js'
+import { type MemberEvent, Membership, TAG_BOOT_ID } from '../membership/index.ts'
+import { makeBootId } from '../registry/index.ts'
+import { InvalidStateError, JoinFailedError, ListenFailedError } from './errors.ts'
+import { checksumOf, dataOf, type SwimMember, tagsOf } from './member-data.ts'
+import { membershipOptions, type OwnOptions, type SwimOptions, warnOfIgnored } from './options.ts'
 
 type SwimCallback = (error?: Error) => void
 

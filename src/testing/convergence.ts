@@ -2,7 +2,7 @@
  * Checks whether the nodes of a test network have converged. Among nodes that can reach each other, each node must see
  * all others as alive and list exactly the services that they provide.
  */
-import type { ShoalNode } from '../node/shoal-node.js'
+import type { ShoalNode } from '../node/shoal-node.ts'
 
 /** A node and the address of its host. */
 export interface AddressedNode {

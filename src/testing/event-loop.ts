@@ -2,7 +2,7 @@
  * The event loop of one simulated process. All timers and socket events of a node pass through it, so that the node can
  * be frozen as by SIGSTOP. While the node runs, each callback is called directly.
  */
-import type { Clock, Timer } from '../base/clock.js'
+import type { Clock, Timer } from '../base/clock.ts'
 
 type Callback = () => void
 

@@ -4,9 +4,9 @@
  */
 import { AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
-import type { HostPort } from '../base/address.js'
-import type { EventLoop } from './event-loop.js'
-import type { MemoryNetwork } from './memory-network.js'
+import type { HostPort } from '../base/address.ts'
+import type { EventLoop } from './event-loop.ts'
+import type { MemoryNetwork } from './memory-network.ts'
 
 interface DatagramEnds {
   readonly at: HostPort

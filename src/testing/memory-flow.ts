@@ -2,8 +2,8 @@
  * One direction of a simulated TCP connection. Segments arrive in order. A lost segment is retransmitted with
  * exponential backoff, and the connection times out after too many attempts.
  */
-import type { Timer } from '../base/clock.js'
-import type { MemoryNetwork } from './memory-network.js'
+import type { Timer } from '../base/clock.ts'
+import type { MemoryNetwork } from './memory-network.ts'
 
 export type Segment =
   | { readonly kind: 'data'; readonly bytes: Buffer }

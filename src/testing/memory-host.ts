@@ -4,13 +4,13 @@
  * process is frozen.
  */
 import type { Server, Socket, TcpNetConnectOpts } from 'node:net'
-import { formatHostPort, type HostPort } from '../base/address.js'
-import type { DatagramSocket, Sockets } from '../base/runtime.js'
-import { EventLoop } from './event-loop.js'
-import { MemoryDatagrams } from './memory-datagrams.js'
-import type { MemoryNetwork } from './memory-network.js'
-import { MemoryServer } from './memory-server.js'
-import { MemorySocket } from './memory-socket.js'
+import { formatHostPort, type HostPort } from '../base/address.ts'
+import type { DatagramSocket, Sockets } from '../base/runtime.ts'
+import { EventLoop } from './event-loop.ts'
+import { MemoryDatagrams } from './memory-datagrams.ts'
+import type { MemoryNetwork } from './memory-network.ts'
+import { MemoryServer } from './memory-server.ts'
+import { MemorySocket } from './memory-socket.ts'
 
 const FIRST_FREE_PORT = 49_152
 /** As in Linux, the first SYN is retransmitted after one second, with exponential backoff for two minutes in total. */

@@ -2,8 +2,8 @@
  * Carries packets between the simulated hosts: applies the link conditions to each packet, schedules its arrival and
  * counts the traffic. Hosts and sockets handle the contents.
  */
-import type { Clock } from '../base/clock.js'
-import type { SimulatedLinks } from './simulated-links.js'
+import type { Clock } from '../base/clock.ts'
+import type { SimulatedLinks } from './simulated-links.ts'
 
 /** Traffic so far. Datagrams and stream segments are both packets. */
 interface TrafficCounts {

@@ -1,8 +1,8 @@
 /** A TCP server of the test network, with the part of `net.Server` that the transports use. */
 import { AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
-import type { HostPort } from '../base/address.js'
-import type { MemorySocket } from './memory-socket.js'
+import type { HostPort } from '../base/address.ts'
+import type { MemorySocket } from './memory-socket.ts'
 
 interface Ports {
   /** Binds the port, or a free one for port 0, and returns it. Throws EADDRINUSE or EADDRNOTAVAIL. */

@@ -4,11 +4,11 @@
  */
 import { AsyncResource } from 'node:async_hooks'
 import { Duplex } from 'node:stream'
-import type { HostPort } from '../base/address.js'
-import type { Timer } from '../base/clock.js'
-import type { EventLoop } from './event-loop.js'
-import { MemoryFlow, type Segment } from './memory-flow.js'
-import type { MemoryNetwork } from './memory-network.js'
+import type { HostPort } from '../base/address.ts'
+import type { Timer } from '../base/clock.ts'
+import type { EventLoop } from './event-loop.ts'
+import { MemoryFlow, type Segment } from './memory-flow.ts'
+import type { MemoryNetwork } from './memory-network.ts'
 
 interface SocketEnds {
   readonly local: HostPort

@@ -2,11 +2,11 @@
  * The table of a test network's nodes and clients, and their addresses. Tests refer to them by object or by name, and
  * this table resolves either.
  */
-import { invalidInput } from '../base/errors.js'
-import type { Client } from '../client/create-client.js'
-import type { ShoalNode } from '../node/shoal-node.js'
-import type { AddressedNode } from './convergence.js'
-import type { MemoryHost } from './memory-host.js'
+import { invalidInput } from '../base/errors.ts'
+import type { Client } from '../client/create-client.ts'
+import type { ShoalNode } from '../node/shoal-node.ts'
+import type { AddressedNode } from './convergence.ts'
+import type { MemoryHost } from './memory-host.ts'
 
 /** A node of the network, or its name. */
 export type NodeRef = ShoalNode | string

@@ -2,7 +2,7 @@
  * The simulated links of a test network. Decides the fate and delay of each packet from the latency, loss and
  * partitions that the test has set.
  */
-import type { Random } from '../base/random.js'
+import type { Random } from '../base/random.ts'
 
 interface LinkConditions {
   latencyMs: number

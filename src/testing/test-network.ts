@@ -3,20 +3,20 @@
  * numbers. This file owns the nodes and hosts. `SimulatedLinks` decides what happens to packets, and `TimeSource`
  * defines how time passes.
  */
-import { invalidInput, invalidOption, ShoalError } from '../base/errors.js'
-import { checkValue, plainOptions, ms as time } from '../base/options.js'
-import { ignoreRejection, isThenable } from '../base/promises.js'
-import { type Random, randomInt, seededRandom } from '../base/random.js'
-import type { Runtime } from '../base/runtime.js'
-import { CLIENT_OPTIONS, type Client, startClient } from '../client/create-client.js'
-import { startNode } from '../node/create-node.js'
-import { sharedVariables } from '../node/options/process-environment.js'
-import { NODE_OPTIONS } from '../node/options/resolve-options.js'
-import type { ShoalNode } from '../node/shoal-node.js'
-import { currentCall, type IncomingCall } from '../rpc/index.js'
-import { awaitsMeta, disagreement } from './convergence.js'
-import { MemoryHost } from './memory-host.js'
-import { MemoryNetwork } from './memory-network.js'
+import { invalidInput, invalidOption, ShoalError } from '../base/errors.ts'
+import { checkValue, plainOptions, ms as time } from '../base/options.ts'
+import { ignoreRejection, isThenable } from '../base/promises.ts'
+import { type Random, randomInt, seededRandom } from '../base/random.ts'
+import type { Runtime } from '../base/runtime.ts'
+import { CLIENT_OPTIONS, type Client, startClient } from '../client/create-client.ts'
+import { startNode } from '../node/create-node.ts'
+import { sharedVariables } from '../node/options/process-environment.ts'
+import { NODE_OPTIONS } from '../node/options/resolve-options.ts'
+import type { ShoalNode } from '../node/shoal-node.ts'
+import { currentCall, type IncomingCall } from '../rpc/index.ts'
+import { awaitsMeta, disagreement } from './convergence.ts'
+import { MemoryHost } from './memory-host.ts'
+import { MemoryNetwork } from './memory-network.ts'
 import {
   checkLimit,
   checkNodeOptions,
@@ -30,11 +30,11 @@ import {
   type TestNetworkOptions,
   type TestNodeOptions,
   type TimeLimit,
-} from './network-options.js'
-import { type NodeEntry, type NodeRef, NodeTable, type Process } from './node-table.js'
-import { SimulatedLinks } from './simulated-links.js'
-import { closedError, RealTime, type TimeSource } from './time-source.js'
-import { VirtualTime } from './virtual-time.js'
+} from './network-options.ts'
+import { type NodeEntry, type NodeRef, NodeTable, type Process } from './node-table.ts'
+import { SimulatedLinks } from './simulated-links.ts'
+import { closedError, RealTime, type TimeSource } from './time-source.ts'
+import { VirtualTime } from './virtual-time.ts'
 
 export interface TestNetworkStats {
   /** Datagrams and stream segments sent. */

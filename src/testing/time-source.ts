@@ -2,8 +2,8 @@
  * Defines how time passes in a test network: by itself (`RealTime`), or only when the test advances it (`VirtualTime`).
  * Both implement `TimeSource`, so a test can switch between them with one option.
  */
-import { type Clock, systemClock, type Timer } from '../base/clock.js'
-import { ShoalError } from '../base/errors.js'
+import { type Clock, systemClock, type Timer } from '../base/clock.ts'
+import { ShoalError } from '../base/errors.ts'
 
 export interface TimeSource {
   /** The clock of the nodes. */

@@ -4,10 +4,10 @@
  * depends only on the calls that the test makes.
  */
 import { setImmediate as realImmediate } from 'node:timers'
-import { captureContext, outsideCalls } from '../base/async-context.js'
-import type { Clock, Timer } from '../base/clock.js'
-import { EventQueue } from './event-queue.js'
-import { closedError, type TimeSource } from './time-source.js'
+import { captureContext, outsideCalls } from '../base/async-context.ts'
+import type { Clock, Timer } from '../base/clock.ts'
+import { EventQueue } from './event-queue.ts'
+import { closedError, type TimeSource } from './time-source.ts'
 
 /**
  * Fake timers in a user's tests must not stop this clock. A setup file may already have replaced the global

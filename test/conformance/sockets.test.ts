@@ -5,12 +5,12 @@
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { seededRandom } from '../../src/base/random.js'
-import { MemoryHost } from '../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../src/testing/simulated-links.js'
-import { RealTime } from '../../src/testing/time-source.js'
-import { until } from '../support/until.js'
+import { seededRandom } from '../../src/base/random.ts'
+import { MemoryHost } from '../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../src/testing/simulated-links.ts'
+import { RealTime } from '../../src/testing/time-source.ts'
+import { until } from '../support/until.ts'
 
 interface SocketApi {
   readonly host: string

@@ -4,9 +4,9 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import pg from 'pg'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import { INITDB_MISSING, startPostgres, startProxy } from '../support/docs/postgres-server.js'
-import { recipeText, runCode } from '../support/docs/recipe.js'
-import { until } from '../support/until.js'
+import { INITDB_MISSING, startPostgres, startProxy } from '../support/docs/postgres-server.ts'
+import { recipeText, runCode } from '../support/docs/recipe.ts'
+import { until } from '../support/until.ts'
 
 type Work = (transaction: { execute(sql: string): Promise<unknown> }) => Promise<unknown>
 

@@ -8,9 +8,9 @@ import { existsSync } from 'node:fs'
 import { cp, mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
-import { codeBlocks } from '../support/docs/code-blocks.js'
-import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
-import { BuiltPackage } from '../support/package/built-package.js'
+import { codeBlocks } from '../support/docs/code-blocks.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.ts'
+import { BuiltPackage } from '../support/package/built-package.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const PAGE = 'docs/guide/databases.md'

@@ -4,9 +4,9 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import { mysqlStore, type Pool } from '../../examples/mysql-store/mysql-store.js'
-import { checkStore, type KeyedStore } from '../../src/keyed/index.js'
-import { expectAlarmsAndDeletion } from './store-scenario.js'
+import { mysqlStore, type Pool } from '../../examples/mysql-store/mysql-store.ts'
+import { checkStore, type KeyedStore } from '../../src/keyed/index.ts'
+import { expectAlarmsAndDeletion } from './store-scenario.ts'
 
 /** The root package does not install the driver, so its types are not available. */
 interface Driver {

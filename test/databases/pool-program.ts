@@ -1,9 +1,9 @@
 /** An application that runs the manual's pools, store and outbox relay. An uncaught error ends its process. */
 import pg from 'pg'
-import { serveRequests } from '../../harness/serve-requests.js'
-import { createNode, defineService } from '../../src/index.js'
-import { type KeyedState, keyedState, postgresStore } from '../../src/keyed/index.js'
-import { loadRelay } from '../support/docs/outbox-relay.js'
+import { serveRequests } from '../../harness/serve-requests.ts'
+import { createNode, defineService } from '../../src/index.ts'
+import { type KeyedState, keyedState, postgresStore } from '../../src/keyed/index.ts'
+import { loadRelay } from '../support/docs/outbox-relay.ts'
 
 /** A code block of the manual, as the body of an async function. */
 export interface PoolBlock {

@@ -4,12 +4,12 @@
  */
 import { transformSync } from 'esbuild'
 import { expect, onTestFinished } from 'vitest'
-import { ProcessOwner } from '../../harness/process.js'
-import { relaySource } from '../support/docs/outbox-recipe.js'
-import { type PausableProxy, type PostgresServer, startPostgres, startProxy } from '../support/docs/postgres-server.js'
-import { recipeText } from '../support/docs/recipe.js'
-import { until } from '../support/until.js'
-import type { Closing, PoolRequests } from './pool-program.js'
+import { ProcessOwner } from '../../harness/process.ts'
+import { relaySource } from '../support/docs/outbox-recipe.ts'
+import { type PausableProxy, type PostgresServer, startPostgres, startProxy } from '../support/docs/postgres-server.ts'
+import { recipeText } from '../support/docs/recipe.ts'
+import { until } from '../support/until.ts'
+import type { Closing, PoolRequests } from './pool-program.ts'
 
 export const SUBJECTS = [
   'the general pool',

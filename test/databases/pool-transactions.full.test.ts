@@ -1,7 +1,7 @@
 /** The most important cases of `pool-failures.full.test.ts`, which is too slow for every run of the full suite. */
 import { beforeEach, it } from 'vitest'
-import { INITDB_MISSING } from '../support/docs/postgres-server.js'
-import { expectToSurvive } from './pool-scenario.js'
+import { INITDB_MISSING } from '../support/docs/postgres-server.ts'
+import { expectToSurvive } from './pool-scenario.ts'
 
 beforeEach(({ skip }) => skip(INITDB_MISSING !== undefined, INITDB_MISSING))
 

@@ -1,10 +1,10 @@
 /** The attempts that `postgresStore` tracks, on a real server: their table, and their two statements. */
 import { randomBytes } from 'node:crypto'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import { postgresStore } from '../../src/keyed/index.js'
-import type { AttemptStore } from '../../src/keyed/stores/store.js'
-import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
-import { openPool } from '../support/docs/postgres-pool.js'
+import { postgresStore } from '../../src/keyed/index.ts'
+import type { AttemptStore } from '../../src/keyed/stores/store.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.ts'
+import { openPool } from '../support/docs/postgres-pool.ts'
 
 const TABLES = "SELECT schemaname || '.' || relname AS name FROM pg_stat_user_tables ORDER BY 1"
 const RECORDS = 'SELECT id, alarm, count, started_at::integer FROM lots_shoal_tries ORDER BY 1, 2'

@@ -1,11 +1,11 @@
 /** `postgresStore` on a connection of `pg` that other code has left inside a transaction. */
 import pg from 'pg'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import { keyedState, postgresStore } from '../../src/keyed/index.js'
-import { append, type List, Lists } from '../support/add-ons/keyed-scene.js'
-import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
-import { openPool } from '../support/docs/postgres-pool.js'
-import { startNode } from './store-scenario.js'
+import { keyedState, postgresStore } from '../../src/keyed/index.ts'
+import { append, type List, Lists } from '../support/add-ons/keyed-scene.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.ts'
+import { openPool } from '../support/docs/postgres-pool.ts'
+import { startNode } from './store-scenario.ts'
 
 const REFUSAL = /inside an open transaction.*give the store a pg\.Pool of its own/
 const ROW = { json: '1', version: 1, shape: 0, dueAt: null, alarms: null }

@@ -1,11 +1,11 @@
 /** `postgresStore` and its schema on a real server. `test/interop` tests the adoption of an earlier table. */
 import { randomBytes } from 'node:crypto'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import { checkStore, keyedState, postgresStore } from '../../src/keyed/index.js'
-import { append, type List, Lists } from '../support/add-ons/keyed-scene.js'
-import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
-import { openPool } from '../support/docs/postgres-pool.js'
-import { expectAlarmsAndDeletion, startNode } from './store-scenario.js'
+import { checkStore, keyedState, postgresStore } from '../../src/keyed/index.ts'
+import { append, type List, Lists } from '../support/add-ons/keyed-scene.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.ts'
+import { openPool } from '../support/docs/postgres-pool.ts'
+import { expectAlarmsAndDeletion, startNode } from './store-scenario.ts'
 
 const INSUFFICIENT_PRIVILEGE = '42501'
 const UNDEFINED_COLUMN = '42703'

@@ -1,14 +1,14 @@
 /** `postgresStore` with a URL on a real server: its start check, its pool and its groups of saves. */
 import { randomBytes } from 'node:crypto'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import { checkStore, keyedState, postgresStore } from '../../src/keyed/index.js'
-import { statementsFor } from '../../src/keyed/stores/postgres-sql.js'
-import { Lists } from '../support/add-ons/keyed-scene.js'
-import { backendOf, heldOpen } from '../support/add-ons/store-backends.js'
-import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
-import { openPool } from '../support/docs/postgres-pool.js'
-import { until } from '../support/until.js'
-import { expectAlarmsAndDeletion, startNode } from './store-scenario.js'
+import { checkStore, keyedState, postgresStore } from '../../src/keyed/index.ts'
+import { statementsFor } from '../../src/keyed/stores/postgres-sql.ts'
+import { Lists } from '../support/add-ons/keyed-scene.ts'
+import { backendOf, heldOpen } from '../support/add-ons/store-backends.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.ts'
+import { openPool } from '../support/docs/postgres-pool.ts'
+import { until } from '../support/until.ts'
+import { expectAlarmsAndDeletion, startNode } from './store-scenario.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 const LOCK_NOT_AVAILABLE = '55P03'

@@ -2,10 +2,10 @@
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { expect, it } from 'vitest'
-import { sqliteStore } from '../../src/keyed/index.js'
-import { heldOpen } from '../support/add-ons/store-backends.js'
-import { temporaryFolder } from '../support/temporary-file.js'
-import { expectAlarmsAndDeletion } from './store-scenario.js'
+import { sqliteStore } from '../../src/keyed/index.ts'
+import { heldOpen } from '../support/add-ons/store-backends.ts'
+import { temporaryFolder } from '../support/temporary-file.ts'
+import { expectAlarmsAndDeletion } from './store-scenario.ts'
 
 it('sqliteStore runs alarms, deletes and purges', async () => {
   await expectAlarmsAndDeletion(heldOpen(sqliteStore(join(temporaryFolder(), 'state.db'), 'lots')))

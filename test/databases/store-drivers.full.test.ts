@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs'
 import { mkdir, readFile, rm, symlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
-import { BuiltPackage } from '../support/package/built-package.js'
+import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.ts'
+import { BuiltPackage } from '../support/package/built-package.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const OLDEST = join(import.meta.dirname, 'node_modules/pg-oldest')

@@ -1,7 +1,7 @@
 /** The scenario that each store of `shoal/keyed` runs on its real database. */
 import { expect, onTestFinished } from 'vitest'
-import { createNode, defineService, method, type ShoalNode } from '../../src/index.js'
-import { type KeyedStore, keyedState, withAlarms } from '../../src/keyed/index.js'
+import { createNode, defineService, method, type ShoalNode } from '../../src/index.ts'
+import { type KeyedStore, keyedState, withAlarms } from '../../src/keyed/index.ts'
 
 interface Lot {
   readonly closings: number

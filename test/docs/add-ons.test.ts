@@ -1,12 +1,12 @@
 /** The reference lists exactly the options that the add-ons accept. */
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { createGateway, setResponse } from '../../src/http/index.js'
-import { defineService, method, type ShoalNode } from '../../src/index.js'
-import { keyedState, postgresStore } from '../../src/keyed/index.js'
-import { ShoalClient, ShoalServer } from '../../src/nestjs/index.js'
-import { cronCoordinator, keepOne, runOnce } from '../../src/once/index.js'
-import { createAdapter } from '../../src/socket-io/index.js'
+import { createGateway, setResponse } from '../../src/http/index.ts'
+import { defineService, method, type ShoalNode } from '../../src/index.ts'
+import { keyedState, postgresStore } from '../../src/keyed/index.ts'
+import { ShoalClient, ShoalServer } from '../../src/nestjs/index.ts'
+import { cronCoordinator, keepOne, runOnce } from '../../src/once/index.ts'
+import { createAdapter } from '../../src/socket-io/index.ts'
 
 const PAGE = ['adapters', 'http', 'jobs', 'keyed-state']
   .map((name) => readFileSync(new URL(`../../docs/reference/${name}.md`, import.meta.url), 'utf8'))

@@ -3,11 +3,11 @@
  * same time, while a call changes the key. Virtual time.
  */
 import { describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../src/index.js'
-import type { AlarmHandler } from '../../src/keyed/alarms/alarms.js'
-import { type KeyedStore, type KeyedStoreOptions, keyedState, withAlarms } from '../../src/keyed/index.js'
-import { KEYS, KeyedDeploys, type Release, Service } from '../support/docs/keyed-deploys.js'
-import { recipeText, runCode } from '../support/docs/recipe.js'
+import type { ShoalNode } from '../../src/index.ts'
+import type { AlarmHandler } from '../../src/keyed/alarms/alarms.ts'
+import { type KeyedStore, type KeyedStoreOptions, keyedState, withAlarms } from '../../src/keyed/index.ts'
+import { KEYS, KeyedDeploys, type Release, Service } from '../support/docs/keyed-deploys.ts'
+import { recipeText, runCode } from '../support/docs/recipe.ts'
 
 const NEW_HANDLER_MS = 5_000
 /** How long the handlers of the old instances take. */

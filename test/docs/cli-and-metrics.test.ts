@@ -1,9 +1,9 @@
 /** The reference pages list every metric, every command and every option of a command. */
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { INSTRUMENTS, type Instrument, prometheusName } from '../../src/metrics/instruments.js'
-import { entriesOf, flagsOf, helpOf, optionsInHelp } from '../support/cli/help.js'
-import { projectFiles } from '../support/project-files.js'
+import { INSTRUMENTS, type Instrument, prometheusName } from '../../src/metrics/instruments.ts'
+import { entriesOf, flagsOf, helpOf, optionsInHelp } from '../support/cli/help.ts'
+import { projectFiles } from '../support/project-files.ts'
 
 const read = (page: string): string => readFileSync(new URL(`../../docs/reference/${page}`, import.meta.url), 'utf8')
 

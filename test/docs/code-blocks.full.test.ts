@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import { afterAll, describe, expect, it } from 'vitest'
-import { type CodeBlock, codeBlocks, manualPages } from '../support/docs/code-blocks.js'
+import { type CodeBlock, codeBlocks, manualPages } from '../support/docs/code-blocks.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 /** `DOCS_PAGES=events,streams` checks only the pages whose path contains one of these words. */

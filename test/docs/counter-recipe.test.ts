@@ -1,8 +1,8 @@
 /** Runs the counter of the guide "Extending shoal" under load. Virtual time. */
 import { expect, it, onTestFinished } from 'vitest'
-import { defineService, method } from '../../src/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { recipeText, runCode } from '../support/docs/recipe.js'
+import { defineService, method } from '../../src/index.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { recipeText, runCode } from '../support/docs/recipe.ts'
 
 it('the counter keeps the visits that arrive while its node shuts down', async () => {
   const [recipe = ''] = recipeText('extending', 'const Visits').split('const net')

@@ -1,6 +1,6 @@
 /** Injects a fault at every step of the manual's workflow across two keys. Virtual time. */
 import { expect, it } from 'vitest'
-import { type Fault, runWorkflow, WORKFLOW } from '../support/docs/courier-workflow.js'
+import { type Fault, runWorkflow, WORKFLOW } from '../support/docs/courier-workflow.ts'
 
 const OPTIONS = { timeout: 300_000 }
 

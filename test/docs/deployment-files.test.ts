@@ -2,11 +2,11 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { resolveOptions } from '../../src/node/options/resolve-options.js'
-import { STOP_HOOK_MS } from '../../src/node/services/service-runner.js'
-import { LEAVE_TIMEOUT_MS } from '../../src/node/shutdown/node-lifecycle.js'
-import { DEPLOY_FOLDER, parseDeployFile as parse, type Yaml } from '../support/docs/deployment-files.js'
-import { temporaryFile } from '../support/temporary-file.js'
+import { resolveOptions } from '../../src/node/options/resolve-options.ts'
+import { STOP_HOOK_MS } from '../../src/node/services/service-runner.ts'
+import { LEAVE_TIMEOUT_MS } from '../../src/node/shutdown/node-lifecycle.ts'
+import { DEPLOY_FOLDER, parseDeployFile as parse, type Yaml } from '../support/docs/deployment-files.ts'
+import { temporaryFile } from '../support/temporary-file.ts'
 
 const GOSSIP_PORT = 7_946
 const CALLS_PORT = 7_947

@@ -1,10 +1,10 @@
 /** Runs the limit for each key of the guide on overload, in the situations that load shedding cannot help. Virtual time. */
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, method } from '../../src/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { Pool } from '../sim/workloads/workload-run.js'
-import { recipeText, runCode } from '../support/docs/recipe.js'
+import { defineService, method } from '../../src/index.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { Pool } from '../sim/workloads/workload-run.ts'
+import { recipeText, runCode } from '../support/docs/recipe.ts'
 
 const RECIPE = `async function provideRooms() { ${recipeText('overload', 'const Rooms')} }`
 

@@ -1,11 +1,11 @@
 /** Runs the manual's recipe "Listing keys with SQL" on a PostgreSQL server. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { defineService } from '../../src/index.js'
-import { keyedState, postgresStore } from '../../src/keyed/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
-import { openPool } from '../support/docs/postgres-pool.js'
-import { recipeText, runRecipe } from '../support/docs/recipe.js'
+import { defineService } from '../../src/index.ts'
+import { keyedState, postgresStore } from '../../src/keyed/index.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.ts'
+import { openPool } from '../support/docs/postgres-pool.ts'
+import { recipeText, runRecipe } from '../support/docs/recipe.ts'
 
 const STATEMENTS = recipeText('keyed-recipes', 'CREATE FUNCTION').split('\n\n')
 const openOrders = runRecipe('keyed-recipes', 'async function openOrders', 'openOrders')

@@ -1,12 +1,12 @@
 /** Runs the workflow and the private feed of "Recipes for state by key". Virtual time. */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../src/http/index.js'
-import { currentCall, defineService, stream } from '../../src/index.js'
-import { keyedState, memoryStore } from '../../src/keyed/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { runWorkflow, WORKFLOW } from '../support/docs/courier-workflow.js'
-import { recipeText, runCode } from '../support/docs/recipe.js'
+import { createGateway } from '../../src/http/index.ts'
+import { currentCall, defineService, stream } from '../../src/index.ts'
+import { keyedState, memoryStore } from '../../src/keyed/index.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { runWorkflow, WORKFLOW } from '../support/docs/courier-workflow.ts'
+import { recipeText, runCode } from '../support/docs/recipe.ts'
 
 describe('the workflow across two keys', () => {
   it('assigns and releases both couriers if all owners crash before a confirmation is answered', async () => {

@@ -1,11 +1,11 @@
 /** Runs the SQL of the guide and the reference of "State by key" on PGlite, an embedded PostgreSQL. */
 import { PGlite } from '@electric-sql/pglite'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
-import { defineService } from '../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore, postgresStore } from '../../src/keyed/index.js'
-import type { AttemptStore, SavedRow } from '../../src/keyed/stores/store.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { recipeText } from '../support/docs/recipe.js'
+import { defineService } from '../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore, postgresStore } from '../../src/keyed/index.ts'
+import type { AttemptStore, SavedRow } from '../../src/keyed/stores/store.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { recipeText } from '../support/docs/recipe.ts'
 
 const REFERENCE = '../reference/keyed-state'
 

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { anchorOf, ROOT } from '../../website/.vitepress/pages.js'
+import { anchorOf, ROOT } from '../../website/.vitepress/pages.ts'
 
 const LINK = /\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g
 

@@ -1,10 +1,10 @@
 /** The relayed long poll of the guide to the HTTP gateway, whose client disconnects before a job arrives. */
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../src/http/index.js'
-import { currentCall, defineService, method } from '../../src/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { recipeText, runCode } from '../support/docs/recipe.js'
+import { createGateway } from '../../src/http/index.ts'
+import { currentCall, defineService, method } from '../../src/index.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { recipeText, runCode } from '../support/docs/recipe.ts'
 
 const RECIPE = recipeText('http', 'const Queue').replace('await node.provide', 'const provided = node.provide')
 

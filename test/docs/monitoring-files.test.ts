@@ -4,12 +4,12 @@ import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { z } from 'zod'
-import { defineService, method } from '../../src/index.js'
-import { keyedState, memoryStore } from '../../src/keyed/index.js'
-import { INSTRUMENTS, prometheusName } from '../../src/metrics/instruments.js'
-import { runOnce } from '../../src/once/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { parseMetrics } from '../support/observability/prometheus.js'
+import { defineService, method } from '../../src/index.ts'
+import { keyedState, memoryStore } from '../../src/keyed/index.ts'
+import { INSTRUMENTS, prometheusName } from '../../src/metrics/instruments.ts'
+import { runOnce } from '../../src/once/index.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { parseMetrics } from '../support/observability/prometheus.ts'
 
 interface Rule {
   readonly alert: string

@@ -1,10 +1,10 @@
 /** The Next.js route module of the guide, loaded as Next.js loads it: during the build, and again after each edit. */
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../src/http/index.js'
-import { defineService, method } from '../../src/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { recipeText, runCode } from '../support/docs/recipe.js'
+import { createGateway } from '../../src/http/index.ts'
+import { defineService, method } from '../../src/index.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { recipeText, runCode } from '../support/docs/recipe.ts'
 
 const RECIPE = recipeText('http', '// app/api/')
 

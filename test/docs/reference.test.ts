@@ -3,14 +3,14 @@ import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
-import { errorCodeFromWire, errorCodeToWire } from '../../src/base/error-codes.js'
-import { type Executed, RpcError } from '../../src/base/errors.js'
-import { PROFILES } from '../../src/membership/core/config.js'
-import { NODE_VARIABLES } from '../../src/node/options/known-variables.js'
-import { mayTryAgain } from '../../src/rpc/calls/retry-rule.js'
-import { FrameKind } from '../../src/rpc/wire/frame.js'
-import { manualPages } from '../support/docs/code-blocks.js'
-import { projectFiles } from '../support/project-files.js'
+import { errorCodeFromWire, errorCodeToWire } from '../../src/base/error-codes.ts'
+import { type Executed, RpcError } from '../../src/base/errors.ts'
+import { PROFILES } from '../../src/membership/core/config.ts'
+import { NODE_VARIABLES } from '../../src/node/options/known-variables.ts'
+import { mayTryAgain } from '../../src/rpc/calls/retry-rule.ts'
+import { FrameKind } from '../../src/rpc/wire/frame.ts'
+import { manualPages } from '../support/docs/code-blocks.ts'
+import { projectFiles } from '../support/project-files.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const CONFIGURATION = 'docs/reference/configuration.md'
@@ -48,9 +48,9 @@ function createTypeReader(types: Readonly<Record<string, string>>): (name: strin
   // TypeScript asks its host for paths with forward slashes, even on Windows.
   const path = `${ROOT}documented-types.ts`.replaceAll('\\', '/')
   const text = [
-    "import type * as shoal from './src/index.js'",
-    "import type * as errors from './src/base/errors.js'",
-    "import type { FaultReasons } from './src/base/fault-reasons.js'",
+    "import type * as shoal from './src/index.ts'",
+    "import type * as errors from './src/base/errors.ts'",
+    "import type { FaultReasons } from './src/base/fault-reasons.ts'",
     'type Keys<T> = T extends unknown ? Extract<keyof T, string> : never',
     'type Options<F extends (...args: never[]) => unknown, At extends number> = Keys<NonNullable<Parameters<F>[At]>>',
     'type NodeOptions = NonNullable<Parameters<typeof shoal.createNode>[0]>',

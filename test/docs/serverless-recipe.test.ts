@@ -1,8 +1,8 @@
 /** The serverless function of the guide, on a test network. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { defineService, method } from '../../src/index.js'
-import { createTestNetwork, type TestClientOptions } from '../../src/testing/index.js'
-import { runRecipe } from '../support/docs/recipe.js'
+import { defineService, method } from '../../src/index.ts'
+import { createTestNetwork, type TestClientOptions } from '../../src/testing/index.ts'
+import { runRecipe } from '../support/docs/recipe.ts'
 
 it('the serverless function survives a start while the cluster is down, and then keeps one client', async () => {
   const net = createTestNetwork({ cluster: 'shop', latencyMs: 1 })

@@ -1,8 +1,8 @@
 /** Renames a field of keyed state with the code of "Changing the shape", through deploys and rollbacks. Virtual time. */
 import { expect, it } from 'vitest'
-import { keyedState, withAlarms } from '../../src/keyed/index.js'
-import { KEYS, KeyedDeploys, type Release, Service } from '../support/docs/keyed-deploys.js'
-import { runRecipe } from '../support/docs/recipe.js'
+import { keyedState, withAlarms } from '../../src/keyed/index.ts'
+import { KEYS, KeyedDeploys, type Release, Service } from '../support/docs/keyed-deploys.ts'
+import { runRecipe } from '../support/docs/recipe.ts'
 
 interface Lot {
   readonly price?: number

@@ -1,7 +1,7 @@
 /** Commands must work when they are pasted. zsh and cmd.exe have no comments at the prompt, and PowerShell 5.1 has no `&&`. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { manualPages } from '../support/docs/code-blocks.js'
+import { manualPages } from '../support/docs/code-blocks.ts'
 
 function shellLines(page: string): string[] {
   const blocks = readFileSync(page, 'utf8').matchAll(/^ *```(?:sh|bash|zsh|shell|console)\r?\n(.*?)^ *```/gms)

@@ -1,7 +1,7 @@
 /** Boots the guest, runs the parts, and prints a result line for each. `run.ts` starts this file in its namespaces. */
 import assert from 'node:assert/strict'
-import { bootGuest, guest } from './guest.js'
-import { PARTS } from './parts.js'
+import { bootGuest, guest } from './guest.ts'
+import { PARTS } from './parts.ts'
 
 assert.equal(process.pid, 1, 'start this check with npm run test:engines')
 // The first process of a PID namespace ignores a signal unless it has a handler.

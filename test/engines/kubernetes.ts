@@ -1,7 +1,7 @@
 /** Starts a Kubernetes cluster whose only node is the guest. The control plane runs on the host, where it is faster. */
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
-import { API_IP, daemon, eventually, GUEST_IP, guest, host } from './guest.js'
+import { API_IP, daemon, eventually, GUEST_IP, guest, host } from './guest.ts'
 
 const POD_RANGE = '10.244.0.0/28'
 const POD_NETWORK = {

@@ -1,5 +1,5 @@
 /** Runs in the guest. It calls the guide's server 20 times a second, and prints a JSON report every two seconds. */
-import { closeOnSignal, createNode, defineService, method, type RpcError } from '../../src/index.js'
+import { closeOnSignal, createNode, defineService, method, type RpcError } from '../../src/index.ts'
 
 export interface LoadReport {
   /** The number of reports before this one. */

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { eventually, guest } from './guest.js'
-import { kubectl, startKubernetes } from './kubernetes.js'
-import type { LoadReport } from './load.js'
+import { eventually, guest } from './guest.ts'
+import { kubectl, startKubernetes } from './kubernetes.ts'
+import type { LoadReport } from './load.ts'
 
 interface Part {
   /** Returns a summary, or throws. */

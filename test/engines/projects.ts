@@ -28,7 +28,7 @@ export function writeProjects(folder: string): void {
   assert(server.includes('setTimeout'), 'the handler in before-production.md has changed')
   write('shop/server.ts', server)
   write('shop/server.js', transformSync(server, { loader: 'ts' }).code)
-  write('shop/load.ts', read('test/engines/load.ts').replace('../../src/index.js', 'shoal'))
+  write('shop/load.ts', read('test/engines/load.ts').replace('../../src/index.ts', 'shoal'))
   write('shop/Dockerfile', firstBlock('kubernetes.md', 'dockerfile'))
   write('shop/.dockerignore', 'node_modules')
   write('shop/shop.service', firstBlock('deployment.md', 'ini'))

@@ -9,8 +9,8 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { PARTS } from './parts.js'
-import { writeProjects } from './projects.js'
+import { PARTS } from './parts.ts'
+import { writeProjects } from './projects.ts'
 
 const parts = process.argv.slice(2)
 const unknown = parts.find((name) => !PARTS.has(name))
@@ -32,5 +32,5 @@ writeProjects(join(work, 'share'))
 
 // The network namespace has only a loopback interface. The PID namespace stops every process when the check exits.
 const namespaces = ['--pdeathsig', 'KILL', 'unshare', '--net', '--pid', '--mount-proc', '--kill-child']
-const check = [process.execPath, '--import', 'tsx', join(import.meta.dirname, 'check.ts'), cache, work, ...parts]
+const check = [process.execPath, join(import.meta.dirname, 'check.ts'), cache, work, ...parts]
 process.exitCode = spawnSync('setpriv', [...namespaces, ...check], { stdio: 'inherit' }).status ?? 1

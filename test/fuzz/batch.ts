@@ -2,11 +2,11 @@
  * Runs one batch of malformed inputs against a fresh member. The seed and the batch number determine the whole run. A
  * failure is returned with all steps that led to it, and can then be reduced to the steps that matter.
  */
-import { seededRandom } from '../../src/base/random.js'
-import { type Cost, exceedsLimit } from './allocation-gauge.js'
-import { FuzzedMember, type Step } from './fuzzed-member.js'
-import { Inputs } from './inputs.js'
-import { Tally } from './tally.js'
+import { seededRandom } from '../../src/base/random.ts'
+import { type Cost, exceedsLimit } from './allocation-gauge.ts'
+import { FuzzedMember, type Step } from './fuzzed-member.ts'
+import { Inputs } from './inputs.ts'
+import { Tally } from './tally.ts'
 
 /** The number of inputs that one member receives. */
 export const BATCH_INPUTS = 2_500

@@ -2,14 +2,14 @@
  * The valid inputs that the fuzzer mutates: every wire test vector, both plain and encrypted with a label, and messages
  * of every kind that shoal's encoders produce about the members of the fuzzed cluster.
  */
-import { concatBytes, utf8Encode } from '../../src/base/bytes.js'
-import { encodeErrorReply, encodePushPull, encodeStreamUser } from '../../src/membership/wire/encode.js'
-import { MESSAGE_TYPE } from '../../src/membership/wire/messages.js'
-import { MsgpackWriter } from '../../src/membership/wire/msgpack-writer.js'
-import { encodeTags, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../src/membership/wire/tags.js'
-import type { Registry } from '../../src/registry/index.js'
-import { encodeMessage } from '../../src/registry/records/codec.js'
-import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../support/membership/wire.js'
+import { concatBytes, utf8Encode } from '../../src/base/bytes.ts'
+import { encodeErrorReply, encodePushPull, encodeStreamUser } from '../../src/membership/wire/encode.ts'
+import { MESSAGE_TYPE } from '../../src/membership/wire/messages.ts'
+import { MsgpackWriter } from '../../src/membership/wire/msgpack-writer.ts'
+import { encodeTags, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../src/membership/wire/tags.ts'
+import type { Registry } from '../../src/registry/index.ts'
+import { encodeMessage } from '../../src/registry/records/codec.ts'
+import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../support/membership/wire.ts'
 import {
   BOOT_1,
   BOOT_2,
@@ -17,8 +17,8 @@ import {
   newRegistry,
   provideRunning,
   takeBroadcast,
-} from '../support/registry/registry-cluster.js'
-import { replicaSet } from '../support/registry/replica-records.js'
+} from '../support/registry/registry-cluster.ts'
+import { replicaSet } from '../support/registry/replica-records.ts'
 
 /** The members that the fuzzed node knows. The node itself is called `me`. */
 export const PEERS: readonly string[] = Array.from({ length: 12 }, (_, index) => `p${index}`)

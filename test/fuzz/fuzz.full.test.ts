@@ -1,9 +1,9 @@
 /** A longer fuzz run than the one in the fast suite, which must also produce every required outcome. */
 import { expect, it } from 'vitest'
-import { BATCH_INPUTS, runBatch } from './batch.js'
-import { explain } from './reproducer.js'
-import { missing } from './required-outcomes.js'
-import { Tally } from './tally.js'
+import { BATCH_INPUTS, runBatch } from './batch.ts'
+import { explain } from './reproducer.ts'
+import { missing } from './required-outcomes.ts'
+import { Tally } from './tally.ts'
 
 const INPUTS = 75_000
 

@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { BATCH_INPUTS, type Failure, reduce, replay, runBatch } from './batch.js'
-import type { Step } from './fuzzed-member.js'
-import { explain, replayReproducer, writeReproducer } from './reproducer.js'
-import { Tally } from './tally.js'
+import { BATCH_INPUTS, type Failure, reduce, replay, runBatch } from './batch.ts'
+import type { Step } from './fuzzed-member.ts'
+import { explain, replayReproducer, writeReproducer } from './reproducer.ts'
+import { Tally } from './tally.ts'
 
 const SEED = Number(process.env['SEED'] ?? 1)
 const INPUTS = BATCH_INPUTS

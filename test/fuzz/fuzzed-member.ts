@@ -3,19 +3,19 @@
  * dozen peers, which may be responsive or not, and runs in virtual time. The fuzzer applies one step at a time, and
  * `violations` checks the invariants that must hold for any input.
  */
-import type { HostPort } from '../../src/base/address.js'
-import { equalBytes } from '../../src/base/bytes.js'
-import type { SwimConfig } from '../../src/membership/core/config.js'
-import { INCARNATION_MAX } from '../../src/membership/state/precedence.js'
-import type { StreamResult } from '../../src/membership/wire/stream.js'
-import { TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../src/membership/wire/tags.js'
-import type { Registry } from '../../src/registry/index.js'
-import { type ExchangeEffect, PORT, SwimHarness } from '../support/membership/swim-harness.js'
-import { BOOT_1, newRegistry } from '../support/registry/registry-cluster.js'
-import { allocatedBy, type Cost } from './allocation-gauge.js'
-import { metaOf, PEERS } from './corpus.js'
-import { PeerEncoder } from './peer-encoder.js'
-import type { Tally } from './tally.js'
+import type { HostPort } from '../../src/base/address.ts'
+import { equalBytes } from '../../src/base/bytes.ts'
+import type { SwimConfig } from '../../src/membership/core/config.ts'
+import { INCARNATION_MAX } from '../../src/membership/state/precedence.ts'
+import type { StreamResult } from '../../src/membership/wire/stream.ts'
+import { TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../../src/membership/wire/tags.ts'
+import type { Registry } from '../../src/registry/index.ts'
+import { type ExchangeEffect, PORT, SwimHarness } from '../support/membership/swim-harness.ts'
+import { BOOT_1, newRegistry } from '../support/registry/registry-cluster.ts'
+import { allocatedBy, type Cost } from './allocation-gauge.ts'
+import { metaOf, PEERS } from './corpus.ts'
+import { PeerEncoder } from './peer-encoder.ts'
+import type { Tally } from './tally.ts'
 
 interface Endpoint {
   readonly addr: Uint8Array

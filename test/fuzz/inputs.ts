@@ -4,14 +4,14 @@
  * inputs stay intact so that the node's state keeps changing, and some valid traffic keeps its cluster alive.
  */
 
-import { type Random, randomInt } from '../../src/base/random.js'
-import { COMPOUND_PARTS_MAX, encodeCompound } from '../../src/membership/wire/compound.js'
-import { INFLATED_BYTES_MAX } from '../../src/membership/wire/decode.js'
-import { encodeErrorReply, encodeMessage, encodePushPull, encodeStreamUser } from '../../src/membership/wire/encode.js'
-import type { PacketMessage, PushNodeState, Source, WireState } from '../../src/membership/wire/messages.js'
-import { compressed, withCrc } from '../support/membership/wire.js'
-import { damaged, damagedOne, pick, specialBytes } from '../support/network/hostile-bytes.js'
-import { BOOT_1, BOOT_2, BOOT_3 } from '../support/registry/registry-cluster.js'
+import { type Random, randomInt } from '../../src/base/random.ts'
+import { COMPOUND_PARTS_MAX, encodeCompound } from '../../src/membership/wire/compound.ts'
+import { INFLATED_BYTES_MAX } from '../../src/membership/wire/decode.ts'
+import { encodeErrorReply, encodeMessage, encodePushPull, encodeStreamUser } from '../../src/membership/wire/encode.ts'
+import type { PacketMessage, PushNodeState, Source, WireState } from '../../src/membership/wire/messages.ts'
+import { compressed, withCrc } from '../support/membership/wire.ts'
+import { damaged, damagedOne, pick, specialBytes } from '../support/network/hostile-bytes.ts'
+import { BOOT_1, BOOT_2, BOOT_3 } from '../support/registry/registry-cluster.ts'
 import {
   BOMBS,
   makeStreamBomb,
@@ -23,9 +23,9 @@ import {
   PEERS,
   PLAIN_PACKETS,
   STREAMS,
-} from './corpus.js'
-import type { FuzzedMember, Step } from './fuzzed-member.js'
-import type { PeerEncoder } from './peer-encoder.js'
+} from './corpus.ts'
+import type { FuzzedMember, Step } from './fuzzed-member.ts'
+import type { PeerEncoder } from './peer-encoder.ts'
 
 const STRANGERS = 200
 /** Compressed inputs other than bombs stay below this size, in streams too. */

@@ -2,13 +2,13 @@
  * The label and encryption settings that the fuzzed cluster can have, and how a peer wraps its messages under each.
  * Nonces come from the seeded generator, so that a run is reproducible.
  */
-import { concatBytes, EMPTY_BYTES, utf8Encode } from '../../src/base/bytes.js'
-import { type Random, randomInt } from '../../src/base/random.js'
-import { Envelope } from '../../src/membership/net/envelope.js'
-import { ENCRYPTION_OVERHEAD_BYTES, encryptedHeader, streamAad } from '../../src/membership/wire/encryption.js'
-import { labelHeader } from '../../src/membership/wire/label.js'
-import { encryptedEnvelope, envelopeOf, KEY_A, KEY_B, KEY_C } from '../support/membership/gossip-encryption.js'
-import { pick } from '../support/network/hostile-bytes.js'
+import { concatBytes, EMPTY_BYTES, utf8Encode } from '../../src/base/bytes.ts'
+import { type Random, randomInt } from '../../src/base/random.ts'
+import { Envelope } from '../../src/membership/net/envelope.ts'
+import { ENCRYPTION_OVERHEAD_BYTES, encryptedHeader, streamAad } from '../../src/membership/wire/encryption.ts'
+import { labelHeader } from '../../src/membership/wire/label.ts'
+import { encryptedEnvelope, envelopeOf, KEY_A, KEY_B, KEY_C } from '../support/membership/gossip-encryption.ts'
+import { pick } from '../support/network/hostile-bytes.ts'
 
 interface Setup {
   readonly label: string

@@ -3,8 +3,8 @@
  * mutations have changed.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { type Failure, reduce, replay } from './batch.js'
-import type { Step } from './fuzzed-member.js'
+import { type Failure, reduce, replay } from './batch.ts'
+import type { Step } from './fuzzed-member.ts'
 
 /** Reduces the failure, writes it to a file, and returns the file's path. */
 export function writeReproducer(failure: Failure): string {

@@ -2,7 +2,7 @@
  * The outcomes that a long fuzz run must produce to prove anything: rejected input at every layer, and normal cluster
  * activity.
  */
-import type { Tally } from './tally.js'
+import type { Tally } from './tally.ts'
 
 /** The number of inputs from which a run must have produced every outcome. */
 export const REQUIRED_FROM_INPUTS = 100_000

@@ -8,11 +8,11 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { heldBytes } from './allocation-gauge.js'
-import { BATCH_INPUTS, runBatch } from './batch.js'
-import { explain, replayReproducer } from './reproducer.js'
-import { missing, REQUIRED_FROM_INPUTS } from './required-outcomes.js'
-import { Tally } from './tally.js'
+import { heldBytes } from './allocation-gauge.ts'
+import { BATCH_INPUTS, runBatch } from './batch.ts'
+import { explain, replayReproducer } from './reproducer.ts'
+import { missing, REQUIRED_FROM_INPUTS } from './required-outcomes.ts'
+import { Tally } from './tally.ts'
 
 const { values } = parseArgs({
   options: {

@@ -1,17 +1,17 @@
 /** Injects faults into real nodes in virtual time, and checks with `promtool` which of the shipped alerts fire. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, method, RpcError, type ShoalNode } from '../../src/index.js'
-import { type KeyedStore, memoryStore } from '../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.js'
+import { defineService, method, RpcError, type ShoalNode } from '../../src/index.ts'
+import { type KeyedStore, memoryStore } from '../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.ts'
+import { isPromtoolMissing, Scrapes } from '../support/observability/fired-alerts.ts'
 import {
   bidOnEveryLot,
   type LotsOptions,
   provideLots,
   watchWithGateway,
   watchWithStub,
-} from '../support/observability/live-viewers.js'
+} from '../support/observability/live-viewers.ts'
 
 const contractOf = (input: z.ZodType) =>
   defineService(

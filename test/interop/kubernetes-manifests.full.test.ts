@@ -4,8 +4,8 @@
  */
 import { readdirSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { DEPLOY_FOLDER, parseDeployFile, type Yaml } from '../support/docs/deployment-files.js'
-import { KubernetesApi, kubernetesMissing } from '../support/network/kubernetes-api.js'
+import { DEPLOY_FOLDER, parseDeployFile, type Yaml } from '../support/docs/deployment-files.ts'
+import { KubernetesApi, kubernetesMissing } from '../support/network/kubernetes-api.ts'
 
 const missing = kubernetesMissing()
 if (missing !== undefined) process.stderr.write(`\n!!! the Kubernetes manifests are not validated: ${missing}\n\n`)

@@ -1,11 +1,11 @@
 /** Records that exceed a gossip packet, in clusters with released versions and Serf agents, on real sockets. */
 import { afterEach, describe, expect, it } from 'vitest'
-import type { NodeOptions, ShoalNode } from '../../src/index.js'
-import * as current from '../../src/index.js'
-import { SerfCluster, serfMissing } from '../support/membership/serf.js'
-import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { lastMethodOf, provideAll, servicesOfRole } from '../support/registry/realistic-provider.js'
-import { until } from '../support/until.js'
+import type { NodeOptions, ShoalNode } from '../../src/index.ts'
+import * as current from '../../src/index.ts'
+import { SerfCluster, serfMissing } from '../support/membership/serf.ts'
+import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { lastMethodOf, provideAll, servicesOfRole } from '../support/registry/realistic-provider.ts'
+import { until } from '../support/until.ts'
 
 const SERVICES = 15
 

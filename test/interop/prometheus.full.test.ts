@@ -4,8 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, describe, expect, it } from 'vitest'
-import { TestNodes } from '../support/nodes/test-nodes.js'
-import { temporaryFolder } from '../support/temporary-file.js'
+import { TestNodes } from '../support/nodes/test-nodes.ts'
+import { temporaryFolder } from '../support/temporary-file.ts'
 
 const nodes = new TestNodes()
 afterAll(() => nodes.close())

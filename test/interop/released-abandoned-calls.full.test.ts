@@ -1,11 +1,11 @@
 /** HTTP clients that leave, in a cluster that mixes the last release without abandoned calls with this version. */
 import { expect, it, onTestFinished } from 'vitest'
-import { createGateway } from '../../src/http/index.js'
-import * as shoal from '../../src/index.js'
-import { WebServers } from '../support/http/http-shop.js'
-import { LeavingClients } from '../support/http/leaving-clients.js'
-import { TestNodes } from '../support/nodes/test-nodes.js'
-import { importReleaseWithGateway, isInHistory } from '../support/package/released-versions.js'
+import { createGateway } from '../../src/http/index.ts'
+import * as shoal from '../../src/index.ts'
+import { WebServers } from '../support/http/http-shop.ts'
+import { LeavingClients } from '../support/http/leaving-clients.ts'
+import { TestNodes } from '../support/nodes/test-nodes.ts'
+import { importReleaseWithGateway, isInHistory } from '../support/package/released-versions.ts'
 
 const RELEASE = '2.0.0'
 const current = { ...shoal, createGateway }

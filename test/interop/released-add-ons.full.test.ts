@@ -1,20 +1,20 @@
 /** Jobs, events with retries and Socket.IO in a cluster that mixes the latest release with this version, on loopback. */
 import { Server } from 'socket.io'
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import type { ShoalNode } from '../../src/index.js'
-import * as main from '../../src/index.js'
-import * as once from '../../src/once/index.js'
-import * as socketIo from '../../src/socket-io/index.js'
-import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
-import { recordingScreen } from '../support/cli/recording-screen.js'
-import { OPERATOR_TOKEN, runCli } from '../support/cli/run-cli.js'
+import type { ShoalNode } from '../../src/index.ts'
+import * as main from '../../src/index.ts'
+import * as once from '../../src/once/index.ts'
+import * as socketIo from '../../src/socket-io/index.ts'
+import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.ts'
+import { recordingScreen } from '../support/cli/recording-screen.ts'
+import { OPERATOR_TOKEN, runCli } from '../support/cli/run-cli.ts'
 import {
   importReleaseWithAddOns,
   isInHistory,
   LATEST_RELEASE,
   type ShoalWithAddOns,
-} from '../support/package/released-versions.js'
-import { gate, until } from '../support/until.js'
+} from '../support/package/released-versions.ts'
+import { gate, until } from '../support/until.ts'
 
 const CLUSTER = 'mixed'
 const PATIENT = { timeout: 60_000 }

@@ -1,8 +1,8 @@
 /** A node with application types beside a node of each supported release that has registered none, on loopback. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { invoice, invoiceAsJson, types } from '../support/rpc/application-types.js'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { invoice, invoiceAsJson, types } from '../support/rpc/application-types.ts'
 
 function contractOf({ defineService, method, stream }: typeof current) {
   const methods = { get: method<[], unknown>(), fail: method<[], unknown>(), list: stream<[], unknown>() }

@@ -1,19 +1,19 @@
 /** `doctor` and `top` of one version with nodes of the other version, during an incident of keyed state. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { runCommand } from '../../src/cli/command-line.js'
-import type { Finding } from '../../src/cli/doctor/finding.js'
-import { createNode, type ShoalNode } from '../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore, withAlarms } from '../../src/keyed/index.js'
-import type { NodeReport } from '../../src/node/diagnostics/report.js'
-import { NODE_MODULE } from '../../src/node/diagnostics/stats-service.js'
-import { Lists } from '../support/add-ons/keyed-scene.js'
-import { recordingScreen } from '../support/cli/recording-screen.js'
+import { runCommand } from '../../src/cli/command-line.ts'
+import type { Finding } from '../../src/cli/doctor/finding.ts'
+import { createNode, type ShoalNode } from '../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore, withAlarms } from '../../src/keyed/index.ts'
+import type { NodeReport } from '../../src/node/diagnostics/report.ts'
+import { NODE_MODULE } from '../../src/node/diagnostics/stats-service.ts'
+import { Lists } from '../support/add-ons/keyed-scene.ts'
+import { recordingScreen } from '../support/cli/recording-screen.ts'
 import {
   importReleasedCli,
   importReleaseWithKeyed,
   isInHistory,
   LATEST_RELEASE,
-} from '../support/package/released-versions.js'
+} from '../support/package/released-versions.ts'
 
 const CURRENT = { createNode, keyedState }
 const WAIT = { timeout: 60_000, interval: 250 }

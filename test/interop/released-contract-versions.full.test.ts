@@ -1,7 +1,7 @@
 /** A contract with `versions: 'major'` in clusters with released versions, on real sockets. */
 import { expect, it, onTestFinished } from 'vitest'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
 
 for (const release of WIRE_RELEASES) {
   it.skipIf(!isInHistory(release))(

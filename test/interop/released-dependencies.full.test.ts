@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { dependenciesOf } from '../../harness/releases.js'
-import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
+import { dependenciesOf } from '../../harness/releases.ts'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
 
 function installedVersion(name: string): string | undefined {
   const file = new URL(`../../node_modules/${name}/package.json`, import.meta.url)

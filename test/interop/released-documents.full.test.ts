@@ -1,7 +1,7 @@
 /** Realistic documents between each supported release and this version, on loopback. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
 
 type Version = typeof current
 

@@ -2,10 +2,10 @@
 
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../src/http/index.js'
-import { defineService, method } from '../../src/index.js'
-import { TestNodes } from '../support/nodes/test-nodes.js'
-import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
+import { createGateway } from '../../src/http/index.ts'
+import { defineService, method } from '../../src/index.ts'
+import { TestNodes } from '../support/nodes/test-nodes.ts'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
 
 const VERSION = { version: '1.0.0' }
 const Stock = defineService('stock', VERSION, { reserve: method() })

@@ -1,10 +1,10 @@
 /** Subscribers that run released versions receive the events of `emit`, on real sockets. */
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import * as current from '../../src/index.js'
-import { keyedState, memoryStore } from '../../src/keyed/index.js'
-import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { until } from '../support/until.js'
+import * as current from '../../src/index.ts'
+import { keyedState, memoryStore } from '../../src/keyed/index.ts'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { until } from '../support/until.ts'
 
 const OPTIONS = { bind: '127.0.0.1:0', cluster: 'mixed', logger: { debug() {}, info() {}, warn() {}, error() {} } }
 

@@ -1,9 +1,9 @@
 /** Events and subscriptions in clusters with released versions, on real sockets. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { until } from '../support/until.js'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { until } from '../support/until.ts'
 
 const nodes: current.ShoalNode[] = []
 afterEach(() => Promise.all(nodes.splice(0).map((node) => node.close())))

@@ -1,11 +1,11 @@
 /** A handler's status and headers on real sockets, in a cluster that mixes the latest release with this version. */
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway, setResponse } from '../../src/http/index.js'
-import { defineService, method } from '../../src/index.js'
-import { WebServers } from '../support/http/http-shop.js'
-import { TestNodes } from '../support/nodes/test-nodes.js'
-import { importReleaseWithGateway, isInHistory, LATEST_RELEASE } from '../support/package/released-versions.js'
+import { createGateway, setResponse } from '../../src/http/index.ts'
+import { defineService, method } from '../../src/index.ts'
+import { WebServers } from '../support/http/http-shop.ts'
+import { TestNodes } from '../support/nodes/test-nodes.ts'
+import { importReleaseWithGateway, isInHistory, LATEST_RELEASE } from '../support/package/released-versions.ts'
 
 const VERSION = { version: '1.0.0' }
 

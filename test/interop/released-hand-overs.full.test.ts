@@ -1,12 +1,12 @@
 /** Held events and the IDs of jobs outlive their node in a cluster that mixes release 2.0.0 with this version, on loopback. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../src/index.js'
-import * as main from '../../src/index.js'
-import * as once from '../../src/once/index.js'
-import { ONCE_SERVICE } from '../../src/once/lease.js'
-import { endedLease, floodLeases, giveToTable } from '../support/add-ons/finished-jobs.js'
-import { importReleaseWithAddOns, isInHistory, type Shoal } from '../support/package/released-versions.js'
-import { until } from '../support/until.js'
+import type { ShoalNode } from '../../src/index.ts'
+import * as main from '../../src/index.ts'
+import * as once from '../../src/once/index.ts'
+import { ONCE_SERVICE } from '../../src/once/lease.ts'
+import { endedLease, floodLeases, giveToTable } from '../support/add-ons/finished-jobs.ts'
+import { importReleaseWithAddOns, isInHistory, type Shoal } from '../support/package/released-versions.ts'
+import { until } from '../support/until.ts'
 
 const RELEASE = '2.0.0'
 const PATIENT = { drain: 60_000 }

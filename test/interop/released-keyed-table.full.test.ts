@@ -1,17 +1,17 @@
 /** The latest release and this version share one PostgreSQL table in one cluster. */
 import type { Pool } from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
-import * as core from '../../src/index.js'
-import * as keyed from '../../src/keyed/index.js'
-import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.js'
-import { openPool } from '../support/docs/postgres-pool.js'
+import * as core from '../../src/index.ts'
+import * as keyed from '../../src/keyed/index.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../support/docs/postgres.ts'
+import { openPool } from '../support/docs/postgres-pool.ts'
 import {
   importReleaseWithKeyed,
   isInHistory,
   LATEST_RELEASE,
   type Shoal,
-} from '../support/package/released-versions.js'
-import { until } from '../support/until.js'
+} from '../support/package/released-versions.ts'
+import { until } from '../support/until.ts'
 
 type Version = 'released' | 'current'
 type Build = Shoal & typeof keyed

@@ -1,9 +1,9 @@
 /** Nested calls with large arguments, in a cluster that mixes the last release without depths with this version. */
 import { expect, it, onTestFinished } from 'vitest'
-import * as shoal from '../../src/index.js'
-import type { IncomingCall } from '../../src/rpc/serving/incoming-call.js'
-import { TestNodes } from '../support/nodes/test-nodes.js'
-import { importRelease, isInHistory } from '../support/package/released-versions.js'
+import * as shoal from '../../src/index.ts'
+import type { IncomingCall } from '../../src/rpc/serving/incoming-call.ts'
+import { TestNodes } from '../support/nodes/test-nodes.ts'
+import { importRelease, isInHistory } from '../support/package/released-versions.ts'
 
 const RELEASE = '2.0.0'
 

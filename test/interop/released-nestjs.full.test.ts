@@ -2,11 +2,11 @@
 import { RpcException } from '@nestjs/microservices'
 import { concat, EMPTY, firstValueFrom, materialize, of, Subject, throwError, toArray } from 'rxjs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createNode } from '../../src/index.js'
-import * as nestjs from '../../src/nestjs/index.js'
-import { moduleOf, NestApps } from '../support/add-ons/nest-apps.js'
-import { importReleaseWithNest, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { until } from '../support/until.js'
+import { createNode } from '../../src/index.ts'
+import * as nestjs from '../../src/nestjs/index.ts'
+import { moduleOf, NestApps } from '../support/add-ons/nest-apps.ts'
+import { importReleaseWithNest, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { until } from '../support/until.ts'
 
 const current = { createNode, ...nestjs }
 const ERROR = { status: 'error', message: 'sold out' }

@@ -5,10 +5,10 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { isInHistory } from '../../harness/releases.js'
-import { type CodeBlock, codeBlocks } from '../support/docs/code-blocks.js'
-import { BuiltPackage } from '../support/package/built-package.js'
-import { applyUpgradeSteps, extractPrograms, RELEASE } from '../support/package/released-programs.js'
+import { isInHistory } from '../../harness/releases.ts'
+import { type CodeBlock, codeBlocks } from '../support/docs/code-blocks.ts'
+import { BuiltPackage } from '../support/package/built-package.ts'
+import { applyUpgradeSteps, extractPrograms, RELEASE } from '../support/package/released-programs.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const COMPILER = join(ROOT, 'node_modules/tsc/bin/tsc')

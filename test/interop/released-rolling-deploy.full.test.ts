@@ -1,9 +1,9 @@
 /** A rolling deploy from each supported release to this version and back, under load, with real sockets and a key. */
 import { randomBytes } from 'node:crypto'
 import { expect, it, onTestFinished } from 'vitest'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { until } from '../support/until.js'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { until } from '../support/until.ts'
 
 type Build = Shoal & Pick<typeof current, 'stream'>
 

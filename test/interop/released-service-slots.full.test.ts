@@ -1,8 +1,8 @@
 /** A flood of one service, between this version and the last release whose services shared 10,000 slots. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import * as current from '../../src/index.js'
-import { TestNodes } from '../support/nodes/test-nodes.js'
-import { importRelease, isInHistory } from '../support/package/released-versions.js'
+import * as current from '../../src/index.ts'
+import { TestNodes } from '../support/nodes/test-nodes.ts'
+import { importRelease, isInHistory } from '../support/package/released-versions.ts'
 
 const RELEASE = '2.0.0'
 const LIMIT = 10_000

@@ -2,10 +2,10 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { createNode } from '../../src/index.js'
-import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.js'
-import { temporaryFolder } from '../support/temporary-file.js'
-import { until } from '../support/until.js'
+import { createNode } from '../../src/index.ts'
+import { importRelease, isInHistory, RELEASES } from '../support/package/released-versions.ts'
+import { temporaryFolder } from '../support/temporary-file.ts'
+import { until } from '../support/until.ts'
 
 for (const { name: release } of RELEASES)
   it.skipIf(!isInHistory(release))(`a node finds its cluster through a snapshot of ${release}`, async () => {

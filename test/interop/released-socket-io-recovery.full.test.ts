@@ -1,10 +1,10 @@
 /** Socket.IO's connection state recovery in a cluster that mixes a release with this version, on loopback. */
 import { Server } from 'socket.io'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { createNode } from '../../src/index.js'
-import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.js'
-import { importReleaseWithAddOns, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { until } from '../support/until.js'
+import { createNode } from '../../src/index.ts'
+import { heard, SocketIoServers } from '../support/add-ons/socket-io-servers.ts'
+import { importReleaseWithAddOns, isInHistory, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { until } from '../support/until.ts'
 
 describe.each(WIRE_RELEASES)('a cluster of release %s and this version', (release) => {
   it.skipIf(!isInHistory(release))('replays events from the released server after a volatile event', async () => {

@@ -3,9 +3,9 @@
 import { once } from 'node:events'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../src/http/index.js'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, LATEST_RELEASE } from '../support/package/released-versions.js'
+import { createGateway } from '../../src/http/index.ts'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, LATEST_RELEASE } from '../support/package/released-versions.ts'
 
 type Version = typeof current
 

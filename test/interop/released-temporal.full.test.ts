@@ -1,7 +1,7 @@
 /** Temporal values between this version and release 2.0.0, which knows them only as text, on loopback. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, type Shoal } from '../support/package/released-versions.js'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, type Shoal } from '../support/package/released-versions.ts'
 
 const RELEASE = '2.0.0'
 const PATIENT = { timeout: 60_000 }

@@ -1,18 +1,18 @@
 /** The traffic in the stats stream, in clusters with released versions, on real sockets. */
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { serviceMapOf } from '../../src/cli/service-map/service-map.js'
-import { StatsBoard } from '../../src/cli/stats-board.js'
-import type { ClusterClient } from '../../src/client/cluster-client.js'
-import type { ShoalNode } from '../../src/index.js'
-import * as current from '../../src/index.js'
-import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.js'
+import { serviceMapOf } from '../../src/cli/service-map/service-map.ts'
+import { StatsBoard } from '../../src/cli/stats-board.ts'
+import type { ClusterClient } from '../../src/client/cluster-client.ts'
+import type { ShoalNode } from '../../src/index.ts'
+import * as current from '../../src/index.ts'
+import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.ts'
 import {
   importRelease,
   isInHistory,
   LATEST_RELEASE,
   type Shoal,
   WIRE_RELEASES,
-} from '../support/package/released-versions.js'
+} from '../support/package/released-versions.ts'
 
 let nodes: ShoalNode[] = []
 afterEach(async () => {

@@ -1,9 +1,9 @@
 /** A node of each supported release and a node of this version in one cluster, with real sockets on loopback. */
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import type { RpcError, ShoalNode } from '../../src/index.js'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { gate, until } from '../support/until.js'
+import type { RpcError, ShoalNode } from '../../src/index.ts'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { gate, until } from '../support/until.ts'
 
 /** The longest wait for something that must happen. Only a failing test waits this long. */
 const PATIENCE_MS = 60_000

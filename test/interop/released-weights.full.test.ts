@@ -1,9 +1,9 @@
 /** Weighted instances in clusters with released versions, on real sockets. */
 import { afterEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../src/index.js'
-import * as current from '../../src/index.js'
-import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.js'
-import { until } from '../support/until.js'
+import type { ShoalNode } from '../../src/index.ts'
+import * as current from '../../src/index.ts'
+import { importRelease, isInHistory, type Shoal, WIRE_RELEASES } from '../support/package/released-versions.ts'
+import { until } from '../support/until.ts'
 
 let nodes: ShoalNode[] = []
 afterEach(async () => {

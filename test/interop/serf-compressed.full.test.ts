@@ -3,10 +3,10 @@
  * directions.
  */
 import { afterAll, expect, it } from 'vitest'
-import { Membership } from '../../src/membership/index.js'
-import { encodeCompressed } from '../../src/membership/wire/compress.js'
-import { encodeTags } from '../../src/membership/wire/tags.js'
-import { eventually, SerfCluster, serfMissing } from '../support/membership/serf.js'
+import { Membership } from '../../src/membership/index.ts'
+import { encodeCompressed } from '../../src/membership/wire/compress.ts'
+import { encodeTags } from '../../src/membership/wire/tags.ts'
+import { eventually, SerfCluster, serfMissing } from '../support/membership/serf.ts'
 
 const missing = serfMissing()
 if (missing !== undefined) process.stderr.write(`\n!!! the interop tests with serf are skipped: ${missing}\n\n`)

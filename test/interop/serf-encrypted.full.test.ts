@@ -4,9 +4,9 @@
  */
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type MemberEvent, Membership } from '../../src/membership/index.js'
-import { eventually, SerfCluster, type SerfMember, serfMissing } from '../support/membership/serf.js'
-import { pause } from '../support/until.js'
+import { type MemberEvent, Membership } from '../../src/membership/index.ts'
+import { eventually, SerfCluster, type SerfMember, serfMissing } from '../support/membership/serf.ts'
+import { pause } from '../support/until.ts'
 
 const HOSTS = ['127.0.0.21', '127.0.0.22', '127.0.0.23']
 const WATCH_MS = 4_000

@@ -8,8 +8,8 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type MemberEvent, Membership } from '../../src/membership/index.js'
-import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/membership/serf.js'
+import { type MemberEvent, Membership } from '../../src/membership/index.ts'
+import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/membership/serf.ts'
 
 const WORKER = fileURLToPath(new URL('../support/membership/serf-guest-worker.ts', import.meta.url))
 /** Covers failure detection, the time for which memberlist reserves a dead member's address, and a round of probes. */
@@ -77,7 +77,7 @@ describe.skipIf(missing !== undefined).concurrent.each(KINDS)('with $kind', ({ n
   /** Starts a node in its own process, at this host and port. */
   async function forkNode(name: string, bind: string): Promise<{ worker: ChildProcess; address: string }> {
     const argument = JSON.stringify({ ...options(name), bind })
-    const worker = fork(WORKER, [argument], { execArgv: ['--import', 'tsx'] })
+    const worker = fork(WORKER, [argument], { execArgv: [] })
     workers.push(worker)
     const [address] = (await once(worker, 'message', { signal: AbortSignal.timeout(120_000) })) as [string]
     return { worker, address }

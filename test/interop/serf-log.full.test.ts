@@ -1,6 +1,6 @@
 /** Checks how the Serf tests classify the log lines of agents. This file starts no agent. */
 import { expect, it } from 'vitest'
-import { isProtocolError } from '../support/membership/serf.js'
+import { isProtocolError } from '../support/membership/serf.ts'
 
 it.each([
   '[ERR] memberlist: Failed to decode alive message: msgpack decode error from=127.0.0.1:1',

@@ -5,11 +5,11 @@
  */
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createNode, type ShoalNode } from '../../src/index.js'
-import { Membership } from '../../src/membership/index.js'
-import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/membership/serf.js'
-import { longerForRelease } from '../support/suite-size.js'
-import { pause } from '../support/until.js'
+import { createNode, type ShoalNode } from '../../src/index.ts'
+import { Membership } from '../../src/membership/index.ts'
+import { eventually, type SerfAgent, SerfCluster, serfMissing } from '../support/membership/serf.ts'
+import { longerForRelease } from '../support/suite-size.ts'
+import { pause } from '../support/until.ts'
 
 const WATCH_MS = longerForRelease(60_000, 120_000)
 const CHANGE_EVERY_MS = 2_000

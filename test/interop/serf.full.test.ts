@@ -3,10 +3,10 @@
  * leave and die.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createNode, type Member, type ShoalNode } from '../../src/index.js'
-import { Membership } from '../../src/membership/index.js'
-import { eventually, type SerfAgent, SerfCluster, type SerfMember, serfMissing } from '../support/membership/serf.js'
-import { pause } from '../support/until.js'
+import { createNode, type Member, type ShoalNode } from '../../src/index.ts'
+import { Membership } from '../../src/membership/index.ts'
+import { eventually, type SerfAgent, SerfCluster, type SerfMember, serfMissing } from '../support/membership/serf.ts'
+import { pause } from '../support/until.ts'
 
 const HOSTS = ['127.0.0.11', '127.0.0.12', '127.0.0.13']
 const WATCH_MS = 4_000

@@ -4,10 +4,10 @@
  * may have run.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { between, networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes, nameOf, SERVICE } from '../support/network/networked-nodes.js'
-import type { AttemptResult } from '../support/nodes/node-protocol.js'
-import { until } from '../support/until.js'
+import { between, networkMissing } from '../../harness/switched-hosts.ts'
+import { NetworkedNodes, nameOf, SERVICE } from '../support/network/networked-nodes.ts'
+import type { AttemptResult } from '../support/nodes/node-protocol.ts'
+import { until } from '../support/until.ts'
 
 /** The timeout of calls that are expected to fail. */
 const TIMEOUT_MS = 1_000

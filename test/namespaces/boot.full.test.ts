@@ -1,8 +1,8 @@
 /** Nodes that start while their machine boots, before its network is up and while a disk is read-only. */
 import { expect, it } from 'vitest'
-import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.js'
-import { NodeProcesses } from '../support/nodes/node-process.js'
-import { until } from '../support/until.js'
+import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.ts'
+import { NodeProcesses } from '../support/nodes/node-process.ts'
+import { until } from '../support/until.ts'
 
 it.skipIf(networkMissing() !== undefined)('nodes start before their network, and join once it is there', async () => {
   const [network, processes] = await Promise.all([SwitchedHosts.make(2), NodeProcesses.prepare()])

@@ -3,11 +3,11 @@ import { execFile, type PromiseWithChild } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { GOSSIP_PORT, NetworkedNodes } from '../support/network/networked-nodes.js'
-import { loggedTicks } from '../support/nodes/event-logs.js'
-import { temporaryFolder } from '../support/temporary-file.js'
-import { until } from '../support/until.js'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { GOSSIP_PORT, NetworkedNodes } from '../support/network/networked-nodes.ts'
+import { loggedTicks } from '../support/nodes/event-logs.ts'
+import { temporaryFolder } from '../support/temporary-file.ts'
+import { until } from '../support/until.ts'
 
 const [NODE, LISTENER, OPERATOR] = [1, 2, 3]
 /** `npm run test:full` builds this file first. */

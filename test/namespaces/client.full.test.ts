@@ -1,8 +1,8 @@
 /** An installed package calls an encrypted cluster from a laptop that no node can reach. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.js'
-import { NodeProcesses } from '../support/nodes/node-process.js'
-import { BuiltPackage } from '../support/package/built-package.js'
+import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.ts'
+import { NodeProcesses } from '../support/nodes/node-process.ts'
+import { BuiltPackage } from '../support/package/built-package.ts'
 
 const [ROUTER, LAPTOP] = [3, 4]
 const KEY = Buffer.alloc(32, 7).toString('base64')

@@ -1,9 +1,9 @@
 /** High latency and a short latency spike must not get any node declared dead. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { DelayedNetwork } from '../support/network/delayed-network.js'
-import { NetworkedNodes, nameOf, SERVICE } from '../support/network/networked-nodes.js'
-import { holdsFor, until } from '../support/until.js'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { DelayedNetwork } from '../support/network/delayed-network.ts'
+import { NetworkedNodes, nameOf, SERVICE } from '../support/network/networked-nodes.ts'
+import { holdsFor, until } from '../support/until.ts'
 
 const HIGH_LATENCY = { delayMs: 50, jitterMs: 10 }
 const SPIKE = { delayMs: 2_000, jitterMs: 10 }

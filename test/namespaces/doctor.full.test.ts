@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { it } from 'vitest'
-import { between, networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes } from '../support/network/networked-nodes.js'
-import { until } from '../support/until.js'
+import { between, networkMissing } from '../../harness/switched-hosts.ts'
+import { NetworkedNodes } from '../support/network/networked-nodes.ts'
+import { until } from '../support/until.ts'
 
 const UDP = 'meta l4proto udp drop'
 const OPERATOR = 4

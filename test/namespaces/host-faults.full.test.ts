@@ -1,8 +1,8 @@
 /** Faults on a host: sends that the kernel refuses, ICMP errors instead of replies, and an interface that goes down. */
 import { describe, expect, it } from 'vitest'
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { GOSSIP_PORT, NetworkedNodes, nameOf, QUICK_SUSPICION_MAX_MS } from '../support/network/networked-nodes.js'
-import { holdsFor, until } from '../support/until.js'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { GOSSIP_PORT, NetworkedNodes, nameOf, QUICK_SUSPICION_MAX_MS } from '../support/network/networked-nodes.ts'
+import { holdsFor, until } from '../support/until.ts'
 
 /** A suspicion that is not refuted expires well within this time. */
 const HOLD_MS = QUICK_SUSPICION_MAX_MS + 4_000

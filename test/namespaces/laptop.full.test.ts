@@ -1,8 +1,8 @@
 /** A cluster on one laptop, which loses its Wi-Fi, changes its network and sleeps. */
 import { expect, it } from 'vitest'
-import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.js'
-import { type NodeProcess, NodeProcesses } from '../support/nodes/node-process.js'
-import { pause, until } from '../support/until.js'
+import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.ts'
+import { type NodeProcess, NodeProcesses } from '../support/nodes/node-process.ts'
+import { pause, until } from '../support/until.ts'
 
 const SLEEP_MS = 3_000
 

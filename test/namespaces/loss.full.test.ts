@@ -1,7 +1,7 @@
 /** With 20 % packet loss for a minute, no live node may be declared dead, and updates must still spread. */
 import { describe, expect, it } from 'vitest'
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes, nameOf } from '../support/network/networked-nodes.js'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { NetworkedNodes, nameOf } from '../support/network/networked-nodes.ts'
 
 const LOSS_MS = 60_000
 /** Only guards against hanging. A lost broadcast may have to wait for several push/pulls. */

@@ -1,19 +1,19 @@
 /** The address that nodes advertise on hosts with several networks. The tests mostly wait, so they run concurrently. */
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { tryParseHostPort } from '../../src/base/address.js'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { tryParseHostPort } from '../../src/base/address.ts'
 import {
   CLOSED_PUBLIC_NETWORK,
   DOCKER_BRIDGE,
   MultihomedHosts,
   OPEN_PUBLIC_NETWORK,
   PRIVATE_IPV6,
-} from '../support/network/multihomed-hosts.js'
-import type { NodeProcess } from '../support/nodes/node-process.js'
-import type { SeedScript } from '../support/nodes/scripted-seeds.js'
-import { longerForRelease } from '../support/suite-size.js'
-import { holdsFor, until } from '../support/until.js'
+} from '../support/network/multihomed-hosts.ts'
+import type { NodeProcess } from '../support/nodes/node-process.ts'
+import type { SeedScript } from '../support/nodes/scripted-seeds.ts'
+import { longerForRelease } from '../support/suite-size.ts'
+import { holdsFor, until } from '../support/until.ts'
 
 /** `npm run test:full` builds this file first. */
 const PROGRAM = fileURLToPath(new URL('../../dist/cli.js', import.meta.url))

@@ -1,10 +1,10 @@
 /** Runs two gateways of `examples/deploy` behind nginx with the settings of the guide, while one gateway is unresponsive. */
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { type ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.js'
-import { isNginxMissing, type RunningNginx, startNginx } from '../support/docs/nginx.js'
-import { until } from '../support/until.js'
+import { type ManagedProcess, ProcessOwner } from '../../harness/process.ts'
+import { networkMissing, SwitchedHosts } from '../../harness/switched-hosts.ts'
+import { isNginxMissing, type RunningNginx, startNginx } from '../support/docs/nginx.ts'
+import { until } from '../support/until.ts'
 
 /** The hosts of the gateway that fails, of the other gateway, and of nginx and the service. */
 const [FAILING, HEALTHY, PROXY] = [1, 2, 3]

@@ -3,10 +3,10 @@
  * that cannot receive, and must not declare a node dead that some member can still reach.
  */
 import { describe, expect, it } from 'vitest'
-import { between, networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes, nameOf, QUICK_SUSPICION_MAX_MS } from '../support/network/networked-nodes.js'
-import type { View } from '../support/nodes/node-protocol.js'
-import { holdsFor, until } from '../support/until.js'
+import { between, networkMissing } from '../../harness/switched-hosts.ts'
+import { NetworkedNodes, nameOf, QUICK_SUSPICION_MAX_MS } from '../support/network/networked-nodes.ts'
+import type { View } from '../support/nodes/node-protocol.ts'
+import { holdsFor, until } from '../support/until.ts'
 
 /** A suspicion that is not refuted expires well within this time. */
 const HOLD_MS = QUICK_SUSPICION_MAX_MS + 4_000

@@ -19,7 +19,7 @@ if (missing !== undefined) process.stderr.write(`\n!!! the tests in network name
 
 describe.skipIf(missing !== undefined)('three nodes in a network namespace', () => {
   it('declare each other dead during a partition, merge when it heals, and stay alive when only UDP is dropped or sends fail', async () => {
-    const command = `ip link set lo up && exec "${process.execPath}" --import tsx "${SCRIPT}"`
+    const command = `ip link set lo up && exec "${process.execPath}" "${SCRIPT}"`
     const { stdout } = await promisify(execFile)('unshare', ['-n', 'sh', '-c', command], { timeout: 300_000 })
     const result = JSON.parse(stdout)
     const all = { a: 'alive', b: 'alive', c: 'alive' }

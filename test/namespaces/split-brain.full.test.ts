@@ -2,10 +2,10 @@
  * Two halves of a cluster that declare each other dead during a partition must merge again, with all their services.
  */
 import { describe, it } from 'vitest'
-import { networkMissing } from '../../harness/switched-hosts.js'
-import { NetworkedNodes, nameOf, QUICK } from '../support/network/networked-nodes.js'
-import type { View } from '../support/nodes/node-protocol.js'
-import { holdsFor } from '../support/until.js'
+import { networkMissing } from '../../harness/switched-hosts.ts'
+import { NetworkedNodes, nameOf, QUICK } from '../support/network/networked-nodes.ts'
+import type { View } from '../support/nodes/node-protocol.ts'
+import { holdsFor } from '../support/until.ts'
 
 const LEFT = [1, 2, 3]
 const RIGHT = [4, 5, 6]

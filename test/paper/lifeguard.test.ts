@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { SwimHarness } from '../support/membership/swim-harness.js'
+import { SwimHarness } from '../support/membership/swim-harness.ts'
 
 /** Claims of "Lifeguard: Local Health Awareness for More Accurate Failure Detection" (DSN-W 2018, arXiv 1707.00788). */
 

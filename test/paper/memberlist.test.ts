@@ -1,7 +1,7 @@
 /** Checks behaviours of memberlist with the values of memberlist's own tests, where no other test uses them. */
 import { expect, it } from 'vitest'
-import { utf8Encode } from '../../src/base/bytes.js'
-import { SwimHarness } from '../support/membership/swim-harness.js'
+import { utf8Encode } from '../../src/base/bytes.ts'
+import { SwimHarness } from '../support/membership/swim-harness.ts'
 
 const typesOf = (h: SwimHarness, name: string): string[] =>
   h.events.filter(({ member }) => member.name === name).map(({ type }) => type)

@@ -1,14 +1,14 @@
 /** Generates clusters with known faults, and checks that no line of `shoal doctor` contradicts another or the faults. */
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { diagnose } from '../../src/cli/doctor/diagnosis.js'
-import type { Check, Finding } from '../../src/cli/doctor/finding.js'
-import type { Probe } from '../../src/cli/doctor/snapshot.js'
-import type { Member } from '../../src/index.js'
-import { TAG_BOOT_ID, TAG_ZONE } from '../../src/membership/wire/tags.js'
-import type { NodeReport } from '../../src/node/diagnostics/report.js'
-import type { Instance } from '../../src/registry/index.js'
-import { EMPTY_REPORT, instanceAt, memberNamed, STATS } from '../support/cli/cli-fixtures.js'
+import { diagnose } from '../../src/cli/doctor/diagnosis.ts'
+import type { Check, Finding } from '../../src/cli/doctor/finding.ts'
+import type { Probe } from '../../src/cli/doctor/snapshot.ts'
+import type { Member } from '../../src/index.ts'
+import { TAG_BOOT_ID, TAG_ZONE } from '../../src/membership/wire/tags.ts'
+import type { NodeReport } from '../../src/node/diagnostics/report.ts'
+import type { Instance } from '../../src/registry/index.ts'
+import { EMPTY_REPORT, instanceAt, memberNamed, STATS } from '../support/cli/cli-fixtures.ts'
 
 const REPORT: NodeReport = {
   ...EMPTY_REPORT,

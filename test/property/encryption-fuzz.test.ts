@@ -1,9 +1,9 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { concatBytes } from '../../src/base/bytes.js'
-import { randomInt, seededRandom } from '../../src/base/random.js'
-import { encryptedEnvelope, feedStream, KEY_A } from '../support/membership/gossip-encryption.js'
-import { toHex } from '../support/membership/wire.js'
+import { concatBytes } from '../../src/base/bytes.ts'
+import { randomInt, seededRandom } from '../../src/base/random.ts'
+import { encryptedEnvelope, feedStream, KEY_A } from '../support/membership/gossip-encryption.ts'
+import { toHex } from '../support/membership/wire.ts'
 
 const SEED = Number(process.env['SEED'] ?? 20_261)
 

@@ -1,7 +1,7 @@
 /** Compares the gateway's parser of dates with that of `Date`. */
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { parseJsonScalar } from '../../src/http/values.js'
+import { parseJsonScalar } from '../../src/http/values.ts'
 
 /** The numbers go a little beyond their valid range. */
 const digits = (max: number, length = 2) => fc.nat(max).map((value) => String(value).padStart(length, '0'))

@@ -9,9 +9,9 @@ import createClient, { createQuerySerializer } from 'openapi-fetch'
 import qs from 'qs'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { type Echo, type Parameter, startEcho } from '../support/http/http-echo.js'
-import { seeds } from '../support/suite-size.js'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.ts'
+import { type Echo, type Parameter, startEcho } from '../support/http/http-echo.ts'
+import { seeds } from '../support/suite-size.ts'
 
 type Fields = Record<string, unknown>
 

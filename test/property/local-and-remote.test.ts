@@ -5,11 +5,11 @@
 import { deserialize, serialize } from 'node:v8'
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { temporalName } from '../../src/base/temporal.js'
-import { type CodecChoice, isRpcError, type RpcError, type ShoalNode } from '../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../src/testing/index.js'
-import { describeTemporal, temporalValue } from '../support/rpc/temporal-values.js'
-import { longerForRelease, TEST_SEED } from '../support/suite-size.js'
+import { temporalName } from '../../src/base/temporal.ts'
+import { type CodecChoice, isRpcError, type RpcError, type ShoalNode } from '../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../src/testing/index.ts'
+import { describeTemporal, temporalValue } from '../support/rpc/temporal-values.ts'
+import { longerForRelease, TEST_SEED } from '../support/suite-size.ts'
 
 class Money {
   cents: unknown

@@ -1,13 +1,13 @@
 /** Checks the ledger against a model, and real nodes against the rule that every account returns to zero. */
 import * as fc from 'fast-check'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { budgetOf, type Cache } from '../../src/base/memory-budget.js'
-import { randomInt, seededRandom } from '../../src/base/random.js'
-import { currentCall, defineService, isRpcError, method, type ShoalNode, stream } from '../../src/index.js'
-import { createTestNetwork } from '../../src/testing/index.js'
-import { MIB, newBudget } from '../support/budgets.js'
-import { assumeHeapLimit } from '../support/heap-limit.js'
-import { seeds, TEST_SEED } from '../support/suite-size.js'
+import { budgetOf, type Cache } from '../../src/base/memory-budget.ts'
+import { randomInt, seededRandom } from '../../src/base/random.ts'
+import { currentCall, defineService, isRpcError, method, type ShoalNode, stream } from '../../src/index.ts'
+import { createTestNetwork } from '../../src/testing/index.ts'
+import { MIB, newBudget } from '../support/budgets.ts'
+import { assumeHeapLimit } from '../support/heap-limit.ts'
+import { seeds, TEST_SEED } from '../support/suite-size.ts'
 
 afterEach(() => void vi.unstubAllEnvs())
 

@@ -5,12 +5,12 @@
  */
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { type Random, randomInt, seededRandom, shuffle } from '../../src/base/random.js'
-import { makeBootId } from '../../src/registry/records/boot-id.js'
-import type { RegistryEffect } from '../../src/registry/records/effects.js'
-import type { ServiceStatus } from '../../src/registry/records/record.js'
-import type { Registry } from '../../src/registry/registry.js'
-import { member, newRegistry, pushPull } from '../support/registry/registry-cluster.js'
+import { type Random, randomInt, seededRandom, shuffle } from '../../src/base/random.ts'
+import { makeBootId } from '../../src/registry/records/boot-id.ts'
+import type { RegistryEffect } from '../../src/registry/records/effects.ts'
+import type { ServiceStatus } from '../../src/registry/records/record.ts'
+import type { Registry } from '../../src/registry/registry.ts'
+import { member, newRegistry, pushPull } from '../support/registry/registry-cluster.ts'
 
 const STATUS_OF = {
   pause: 'paused',

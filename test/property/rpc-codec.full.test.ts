@@ -1,4 +1,4 @@
-import { codecsAgree } from '../support/rpc/codec-agreement.js'
-import { longerForRelease } from '../support/suite-size.js'
+import { codecsAgree } from '../support/rpc/codec-agreement.ts'
+import { longerForRelease } from '../support/suite-size.ts'
 
 codecsAgree(longerForRelease(1, 20))

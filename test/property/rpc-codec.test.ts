@@ -1,3 +1,3 @@
-import { codecsAgree } from '../support/rpc/codec-agreement.js'
+import { codecsAgree } from '../support/rpc/codec-agreement.ts'
 
 codecsAgree(0.05)

@@ -1,10 +1,10 @@
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { Reassembly } from '../../src/rpc/channel/reassembly.js'
-import { FrameKind, FrameReader, MORE_FLAG } from '../../src/rpc/wire/frame.js'
-import { ByteBudget } from '../../src/rpc/wire/memory.js'
-import { ManualLink, writerTo } from '../support/rpc/session-pair.js'
-import { TEST_SEED } from '../support/suite-size.js'
+import { Reassembly } from '../../src/rpc/channel/reassembly.ts'
+import { FrameKind, FrameReader, MORE_FLAG } from '../../src/rpc/wire/frame.ts'
+import { ByteBudget } from '../../src/rpc/wire/memory.ts'
+import { ManualLink, writerTo } from '../support/rpc/session-pair.ts'
+import { TEST_SEED } from '../support/suite-size.ts'
 
 const seed = TEST_SEED
 

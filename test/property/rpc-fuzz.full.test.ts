@@ -1,3 +1,3 @@
-import { fuzzConnections } from '../support/rpc/rpc-fuzz.js'
+import { fuzzConnections } from '../support/rpc/rpc-fuzz.ts'
 
 fuzzConnections(60_000)

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { randomInt, seededRandom } from '../../src/base/random.js'
-import { ReceivedItems } from '../../src/rpc/streams/received-items.js'
-import { windowFor } from '../../src/rpc/streams/stream-window.js'
-import { ByteBudget } from '../../src/rpc/wire/memory.js'
-import { TEST_SEED } from '../support/suite-size.js'
+import { randomInt, seededRandom } from '../../src/base/random.ts'
+import { ReceivedItems } from '../../src/rpc/streams/received-items.ts'
+import { windowFor } from '../../src/rpc/streams/stream-window.ts'
+import { ByteBudget } from '../../src/rpc/wire/memory.ts'
+import { TEST_SEED } from '../support/suite-size.ts'
 
 const seed = TEST_SEED
 

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
-import { findInput } from '../../src/rpc/streams/user-streams.js'
-import { FrameKind, MORE_FLAG } from '../../src/rpc/wire/frame.js'
-import { creditBody, SessionPair } from '../support/rpc/session-pair.js'
-import { TEST_SEED } from '../support/suite-size.js'
+import { type Random, randomInt, seededRandom } from '../../src/base/random.ts'
+import { findInput } from '../../src/rpc/streams/user-streams.ts'
+import { FrameKind, MORE_FLAG } from '../../src/rpc/wire/frame.ts'
+import { creditBody, SessionPair } from '../support/rpc/session-pair.ts'
+import { TEST_SEED } from '../support/suite-size.ts'
 
 const seed = TEST_SEED
 

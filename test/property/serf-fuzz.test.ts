@@ -1,13 +1,13 @@
 /** Fuzzes the decoders of Serf messages. They must never throw, and the values that they return must be in range. */
 import { expect, it } from 'vitest'
-import { type Random, randomInt, seededRandom } from '../../src/base/random.js'
+import { type Random, randomInt, seededRandom } from '../../src/base/random.ts'
 import {
   encodeSerfIntent,
   LAMPORT_TIME_MAX,
   tryDecodeSerfIntent,
   tryDecodeSerfState,
-} from '../../src/membership/serf/serf-messages.js'
-import { SerfRelay } from '../../src/membership/serf/serf-relay.js'
+} from '../../src/membership/serf/serf-messages.ts'
+import { SerfRelay } from '../../src/membership/serf/serf-relay.ts'
 
 const SEED = Number(process.env['SEED'] ?? 20_261)
 const ROUNDS = 20_000

@@ -1,12 +1,12 @@
 /** Messages with shared descriptions decode to the records that were sent, and damaged ones decode to valid records. */
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { decodeMessage, encodeMessage } from '../../src/registry/records/codec.js'
-import type { RecordSet } from '../../src/registry/records/messages.js'
-import { parseMeta } from '../../src/registry/records/parse.js'
-import { META_LIMITS, type RegistryRecord } from '../../src/registry/records/record.js'
-import { BOOT_1 } from '../support/registry/registry-cluster.js'
-import { replicaRecord } from '../support/registry/replica-records.js'
+import { decodeMessage, encodeMessage } from '../../src/registry/records/codec.ts'
+import type { RecordSet } from '../../src/registry/records/messages.ts'
+import { parseMeta } from '../../src/registry/records/parse.ts'
+import { META_LIMITS, type RegistryRecord } from '../../src/registry/records/record.ts'
+import { BOOT_1 } from '../support/registry/registry-cluster.ts'
+import { replicaRecord } from '../support/registry/replica-records.ts'
 
 /** Values that a careless comparison would confuse. */
 const METAS = [{}, { a: null }, { a: 1 }, { a: '1' }, { a: [1] }, { a: { 0: 1 } }, { 7: 'x' }, { toJSON: 1 }, { a: {} }]

@@ -4,13 +4,13 @@
  */
 import { deepStrictEqual } from 'node:assert'
 import { expect, test, vi } from 'vitest'
-import { randomInt, seededRandom } from '../../src/base/random.js'
-import { makeBootId } from '../../src/registry/records/boot-id.js'
-import type { MemberView } from '../../src/registry/records/effects.js'
-import type { Registry } from '../../src/registry/registry.js'
-import type { SelectionWish } from '../../src/registry/view/selection.js'
-import { ShortlistCache } from '../../src/registry/view/shortlist-cache.js'
-import { broadcastOf, member, newRegistry, pushPull, settle } from '../support/registry/registry-cluster.js'
+import { randomInt, seededRandom } from '../../src/base/random.ts'
+import { makeBootId } from '../../src/registry/records/boot-id.ts'
+import type { MemberView } from '../../src/registry/records/effects.ts'
+import type { Registry } from '../../src/registry/registry.ts'
+import type { SelectionWish } from '../../src/registry/view/selection.ts'
+import { ShortlistCache } from '../../src/registry/view/shortlist-cache.ts'
+import { broadcastOf, member, newRegistry, pushPull, settle } from '../support/registry/registry-cluster.ts'
 
 const STEPS = 300
 const SERVICES = ['users', 'orders', 'mail']

@@ -4,13 +4,13 @@
  */
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { concatBytes } from '../../src/base/bytes.js'
-import { encodeCompound } from '../../src/membership/wire/compound.js'
-import { decodePacket } from '../../src/membership/wire/decode.js'
-import { encodeMessage, encodePushPull } from '../../src/membership/wire/encode.js'
-import { StreamDecoder } from '../../src/membership/wire/stream.js'
-import { compressed, hex, withCrc } from '../support/membership/wire.js'
-import { packetMessage, pushPull } from '../support/membership/wire-arbitraries.js'
+import { concatBytes } from '../../src/base/bytes.ts'
+import { encodeCompound } from '../../src/membership/wire/compound.ts'
+import { decodePacket } from '../../src/membership/wire/decode.ts'
+import { encodeMessage, encodePushPull } from '../../src/membership/wire/encode.ts'
+import { StreamDecoder } from '../../src/membership/wire/stream.ts'
+import { compressed, hex, withCrc } from '../support/membership/wire.ts'
+import { packetMessage, pushPull } from '../support/membership/wire-arbitraries.ts'
 
 describe('any push/pull', () => {
   test('round-trips when split at any offset, with or without compression', async () => {

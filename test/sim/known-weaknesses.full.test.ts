@@ -3,11 +3,11 @@
  * the weakness is gone, and those pages need an update, or the timing has changed, and the test needs another seed.
  */
 import { expect, it } from 'vitest'
-import { planZoneLoss } from './failover/zone-loss-plan.js'
-import { simulateZoneLoss } from './failover/zone-loss-scenario.js'
-import { generateBatchWorkload } from './workloads/workload-batch-plan.js'
-import { countFailed } from './workloads/workload-batch-report.js'
-import { runBatchWorkload } from './workloads/workload-batch-run.js'
+import { planZoneLoss } from './failover/zone-loss-plan.ts'
+import { simulateZoneLoss } from './failover/zone-loss-scenario.ts'
+import { generateBatchWorkload } from './workloads/workload-batch-plan.ts'
+import { countFailed } from './workloads/workload-batch-report.ts'
+import { runBatchWorkload } from './workloads/workload-batch-run.ts'
 
 it.each([
   { priority: 'normal', condition: 'if they are rare', seed: 3272, length: 1 },

@@ -3,11 +3,11 @@ import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { SIMULATIONS } from './simulations.js'
+import { SIMULATIONS } from './simulations.ts'
 
 function sim(...args: string[]): SpawnSyncReturns<string> {
   const runner = join(import.meta.dirname, 'run.ts')
-  return spawnSync(process.execPath, ['--import', 'tsx', runner, ...args], { encoding: 'utf8' })
+  return spawnSync(process.execPath, [runner, ...args], { encoding: 'utf8' })
 }
 
 it('has a program for each simulation', () => {

@@ -1,7 +1,7 @@
 /** The runner behind `npm run sim`. It starts the named simulation, and passes the other arguments on to it. */
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
-import { SIMULATIONS, type Simulation } from './simulations.js'
+import { SIMULATIONS, type Simulation } from './simulations.ts'
 
 const DEFAULT_NAME = 'membership'
 const BUNDLE_FOLDER = join(import.meta.dirname, '../../node_modules/.cache/sim')
@@ -39,7 +39,7 @@ function helpLines({ name, summary, options = {} }: Simulation): string[] {
 /** Bundles the simulation unless it runs from source, and returns the arguments with which Node.js starts it. */
 async function prepare({ name, file, runsFromSource }: Simulation): Promise<string[]> {
   const source = join(import.meta.dirname, file)
-  if (runsFromSource) return ['--import', 'tsx', source]
+  if (runsFromSource) return [source]
   const { build } = await import('tsup')
   await build({
     config: false,
@@ -48,7 +48,6 @@ async function prepare({ name, file, runsFromSource }: Simulation): Promise<stri
     outExtension: () => ({ js: '.mjs' }),
     format: ['esm'],
     target: 'node26',
-    external: ['tsx'],
     silent: true,
   })
   return [join(BUNDLE_FOLDER, `${name}.mjs`)]

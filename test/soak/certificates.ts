@@ -1,8 +1,8 @@
 /** The certificate files of the soak's processes, which are renewed while the processes run. */
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CertificateAuthority } from '../../harness/certificates.js'
-import type { RpcNodeOptions } from '../../src/index.js'
+import { CertificateAuthority } from '../../harness/certificates.ts'
+import type { RpcNodeOptions } from '../../src/index.ts'
 
 const DAY_MS = 86_400_000
 

@@ -1,5 +1,5 @@
 /** Judges a soak from the journals of its processes, its faults and its memory samples. */
-import { type Answer, KINDS, type Kind, MAY_REPEAT, NO_SUBSCRIBER, type TimedEntry } from './journal.js'
+import { type Answer, KINDS, type Kind, MAY_REPEAT, NO_SUBSCRIBER, type TimedEntry } from './journal.ts'
 
 export const FAULTS = [
   'kill',

@@ -1,13 +1,13 @@
 /** The processes of the soak, one on each host of a network of namespaces. */
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import type { ManagedProcess, ProcessOwner } from '../../harness/process.js'
-import { type Random, randomInt } from '../../src/base/random.js'
-import { until } from '../support/until.js'
-import type { Certificates } from './certificates.js'
-import type { Version } from './checker.js'
-import type { SoakNetwork } from './network.js'
-import type { Requests, Settings } from './program.js'
+import type { ManagedProcess, ProcessOwner } from '../../harness/process.ts'
+import { type Random, randomInt } from '../../src/base/random.ts'
+import { until } from '../support/until.ts'
+import type { Certificates } from './certificates.ts'
+import type { Version } from './checker.ts'
+import type { SoakNetwork } from './network.ts'
+import type { Requests, Settings } from './program.ts'
 
 /** The processes on these hosts run the current version and are never killed, so that a leak can build up in them. */
 export const LONG_LIVED: readonly number[] = [1, 2]

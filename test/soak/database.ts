@@ -5,7 +5,7 @@
 import { existsSync, linkSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Random } from '../../src/base/random.js'
+import type { Random } from '../../src/base/random.ts'
 
 /** The state of a key: the IDs of its updates, in the order in which they were applied. */
 export type Updates = readonly string[]

@@ -2,10 +2,10 @@
  * The faults that the soak injects. A fault that affects membership lasts until another node has noticed it, so it
  * takes effect on a machine of any speed. The checker verifies the effects on the traffic.
  */
-import { type Random, randomInt, shuffle } from '../../src/base/random.js'
-import { pause } from '../support/until.js'
-import type { Fault } from './checker.js'
-import { type Cluster, HOSTS, LONG_LIVED, REPLACEABLE, type Release } from './cluster.js'
+import { type Random, randomInt, shuffle } from '../../src/base/random.ts'
+import { pause } from '../support/until.ts'
+import type { Fault } from './checker.ts'
+import { type Cluster, HOSTS, LONG_LIVED, REPLACEABLE, type Release } from './cluster.ts'
 
 type Inject = (cluster: Cluster, random: Random) => Promise<void>
 

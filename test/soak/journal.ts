@@ -5,7 +5,7 @@
  * then on, so SIGKILL cannot lose the record of a handler that has begun.
  */
 import { appendFileSync, openSync, readFileSync } from 'node:fs'
-import type { Delivery, Outcome, Transfer } from '../support/add-ons/wallet-ledger.js'
+import type { Delivery, Outcome, Transfer } from '../support/add-ons/wallet-ledger.ts'
 
 /** The kinds of traffic, and whether one operation of that kind is allowed to run more than once. */
 export const MAY_REPEAT = {

@@ -1,7 +1,7 @@
 /** Judges the alarms and deletions of a soak against the history of the database, and counts its shared feeds. */
-import type { Check } from './checker.js'
-import type { TimedEntry } from './journal.js'
-import { type History, savedReminders } from './reminder-store.js'
+import type { Check } from './checker.ts'
+import type { TimedEntry } from './journal.ts'
+import { type History, savedReminders } from './reminder-store.ts'
 
 export function checkKeyed(entries: readonly TimedEntry[], histories: readonly History[]): Check[] {
   const runs = entries.filter((entry) => entry.type === 'reminded')

@@ -4,12 +4,12 @@ import { randomUUID } from 'node:crypto'
 import type { RequestListener } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
-import { randomInt } from '../../src/base/random.js'
-import type { KeyedStore } from '../../src/keyed/index.js'
-import { type Updates, unreliably } from './database.js'
-import type { Answer, Kind } from './journal.js'
-import { checkState, followSharedFeed, type SharedItem, VIEWER_HEADER, viewOverHttp } from './viewer.js'
-import type { Task, Workload, WorkloadParts } from './workload.js'
+import { randomInt } from '../../src/base/random.ts'
+import type { KeyedStore } from '../../src/keyed/index.ts'
+import { type Updates, unreliably } from './database.ts'
+import type { Answer, Kind } from './journal.ts'
+import { checkState, followSharedFeed, type SharedItem, VIEWER_HEADER, viewOverHttp } from './viewer.ts'
+import type { Task, Workload, WorkloadParts } from './workload.ts'
 
 /** All processes change to new keys this often, so that states stay small and old keys are evicted. */
 const KEY_LIFETIME_MS = 10_000

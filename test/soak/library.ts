@@ -1,5 +1,5 @@
 /** The part of shoal that the soak uses. One program runs on this version and on the previous release. */
-export { createGateway } from '../../src/http/index.js'
+export { createGateway } from '../../src/http/index.ts'
 export {
   createClient,
   createNode,
@@ -9,6 +9,6 @@ export {
   method,
   RpcError,
   stream,
-} from '../../src/index.js'
-export { keyedState, sqliteStore, withAlarms } from '../../src/keyed/index.js'
-export { runOnce } from '../../src/once/index.js'
+} from '../../src/index.ts'
+export { keyedState, sqliteStore, withAlarms } from '../../src/keyed/index.ts'
+export { runOnce } from '../../src/once/index.ts'

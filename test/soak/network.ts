@@ -1,6 +1,6 @@
 /** The network of the soak: hosts in network namespaces, whose packets are delayed, reordered and sometimes lost. */
-import { SwitchedHosts } from '../../harness/switched-hosts.js'
-import { DelayedNetwork } from '../support/network/delayed-network.js'
+import { SwitchedHosts } from '../../harness/switched-hosts.ts'
+import { DelayedNetwork } from '../support/network/delayed-network.ts'
 
 /** The conditions of every link, in each direction. They last for the whole run. */
 export const LINK = { delayMs: 10, jitterMs: 5, lossPercent: 1 } as const

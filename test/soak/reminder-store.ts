@@ -1,7 +1,7 @@
 /** The store of the soak's alarms and deletions. It purges nothing, so the checker can read every version. */
-import type { Random } from '../../src/base/random.js'
-import type { KeyedStore, SavedRow } from '../../src/keyed/index.js'
-import { Database, unreliably } from './database.js'
+import type { Random } from '../../src/base/random.ts'
+import type { KeyedStore, SavedRow } from '../../src/keyed/index.ts'
+import { Database, unreliably } from './database.ts'
 
 /** The keys never change, so that each key is deleted and created many times. They are in ascending order. */
 export const REMINDER_KEYS: readonly string[] = [...'abcdefghijklmnop']

@@ -1,9 +1,9 @@
 /** The service with alarms and deletions. Each key has a list of reminders, and an alarm for the earliest reminder. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { randomInt } from '../../src/base/random.js'
-import { answerOfFailedUpdate } from './keyed-workload.js'
-import { REMINDER_KEYS, type Reminder, type ReminderList, reminderStore } from './reminder-store.js'
-import type { Task, Workload, WorkloadParts } from './workload.js'
+import { randomInt } from '../../src/base/random.ts'
+import { answerOfFailedUpdate } from './keyed-workload.ts'
+import { REMINDER_KEYS, type Reminder, type ReminderList, reminderStore } from './reminder-store.ts'
+import type { Task, Workload, WorkloadParts } from './workload.ts'
 
 const DELAY_MAX_MS = 8_000
 const HANDLER_MAX_MS = 200

@@ -9,8 +9,8 @@ import {
   mediansOf,
   operationsOf,
   type Sample,
-} from './checker.js'
-import { KINDS } from './journal.js'
+} from './checker.ts'
+import { KINDS } from './journal.ts'
 
 const EXAMPLES_MAX = 5
 const COLUMNS = ['started', 'executions', 'succeeded', "'no'", "'maybe'", "'yes'", 'unanswered']

@@ -1,5 +1,5 @@
 /** Subscription churn. Each user who is logged in has one subscription, and no topic is ever used for a second user. */
-import type { ShoalNode, Subscription } from '../../src/index.js'
+import type { ShoalNode, Subscription } from '../../src/index.ts'
 
 /** With this many users, the subscription list is too large for gossip, so other nodes must fetch every version of it. */
 const USERS_ONLINE = 100

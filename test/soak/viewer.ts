@@ -1,7 +1,7 @@
 /** Compares the states that a reader gets with the database, and views shared feeds over HTTP. */
 import { get, type IncomingMessage } from 'node:http'
-import type { Updates } from './database.js'
-import type { Answer } from './journal.js'
+import type { Updates } from './database.ts'
+import type { Answer } from './journal.ts'
 
 export const FEED_PORT = 8081
 export const VIEWER_HEADER = 'x-viewer'

@@ -1,8 +1,8 @@
 /** Collects the transfers of a soak from its journals, and judges them against the table of the wallets. */
 import { join } from 'node:path'
-import { checkLedger, type Ledger, type WalletRow } from '../support/add-ons/wallet-ledger.js'
-import type { Check } from './checker.js'
-import type { TimedEntry } from './journal.js'
+import { checkLedger, type Ledger, type WalletRow } from '../support/add-ons/wallet-ledger.ts'
+import type { Check } from './checker.ts'
+import type { TimedEntry } from './journal.ts'
 
 export function walletsFile(folder: string): string {
   return join(folder, 'wallets.db')

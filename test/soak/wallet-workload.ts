@@ -2,12 +2,12 @@
  * Transfers between wallets. Every process sends transfers and is a member of both groups. Only a process with the
  * setting `providesWallets` opens their table, because the previous release cannot read the rows of `updateOnce`.
  */
-import type { KeyedStore } from '../../src/keyed/index.js'
-import { GROUPS, randomTransfer } from '../support/add-ons/wallet-ledger.js'
-import { WalletProgram } from '../support/add-ons/wallets.js'
-import { unreliably } from './database.js'
-import { walletsFile } from './wallet-checker.js'
-import type { Workload, WorkloadParts } from './workload.js'
+import type { KeyedStore } from '../../src/keyed/index.ts'
+import { GROUPS, randomTransfer } from '../support/add-ons/wallet-ledger.ts'
+import { WalletProgram } from '../support/add-ons/wallets.ts'
+import { unreliably } from './database.ts'
+import { walletsFile } from './wallet-checker.ts'
+import type { Workload, WorkloadParts } from './workload.ts'
 
 /** With so few wallets, each has enough operations to move them into receipts within the first round. */
 const WALLET_COUNT = 8

@@ -1,5 +1,5 @@
 /** Memory budgets for components that a test creates without a node. */
-import { MemoryBudget } from '../../src/base/memory-budget.js'
+import { MemoryBudget } from '../../src/base/memory-budget.ts'
 
 export const MIB: number = 2 ** 20
 

@@ -2,8 +2,8 @@
  * The globals that code samples in the guide may use without declaring them: nodes, and the reader's own application.
  */
 import type { Server } from 'node:http'
-import type { Registration, ShoalNode } from '../../src/index.js'
-import type { TestNetwork } from '../../src/testing/index.js'
+import type { Registration, ShoalNode } from '../../src/index.ts'
+import type { TestNetwork } from '../../src/testing/index.ts'
 
 declare global {
   const node: ShoalNode

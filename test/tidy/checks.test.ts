@@ -1,6 +1,6 @@
 /** Each architecture check reports the violation that it exists for, and accepts similar code that is permitted. */
 import { expect, it } from 'vitest'
-import { checkAddOns, checkCore, checkCycles, checkFolders, checkPurity, parse } from './checks.js'
+import { checkAddOns, checkCore, checkCycles, checkFolders, checkPurity, parse } from './checks.ts'
 
 const one = (text: string, path = 'src/a.ts') => [parse(path, text)]
 const all = (files: Record<string, string>) => Object.entries(files).map(([path, text]) => parse(path, text))
@@ -36,9 +36,9 @@ it.each([
 it('refuses a file of the core that loads a shell through another file, and a core path that matches no file', () => {
   const sources = all({
     'src/shell.ts': 'export const now = Date.now',
-    'src/x/index.ts': "export { now } from '../shell.js'",
-    'src/a.ts': "import { now } from './x/index.js'",
-    'src/b.ts': "import type { now } from './shell.js'",
+    'src/x/index.ts': "export { now } from '../shell.ts'",
+    'src/a.ts': "import { now } from './x/index.ts'",
+    'src/b.ts': "import type { now } from './shell.ts'",
   })
   expect(checkCore(sources, ['src/a.ts', 'src/b.ts', 'src/gone/'], { 'src/shell.ts': ['clock'] })).toEqual([
     'the core loads a shell: src/a.ts -> src/x/index.ts -> src/shell.ts',
@@ -57,8 +57,8 @@ it('a list of shells that grants more than is used is refused', () => {
 
 it('refuses an import that the table does not permit or that bypasses an index file, and a table with a cycle or an unused entry', () => {
   const sources = all({
-    'src/node/a.ts': "import { x } from '../rpc/index.js'\nimport { y } from '../rpc/y.js'",
-    'src/rpc/a.ts': "import type { z } from '../node/a.js'\nimport { b } from '../base/b.js'",
+    'src/node/a.ts': "import { x } from '../rpc/index.ts'\nimport { y } from '../rpc/y.ts'",
+    'src/rpc/a.ts': "import type { z } from '../node/a.ts'\nimport { b } from '../base/b.ts'",
   })
   const index = 'src/node/a.ts must import src/rpc/index.ts, not src/rpc/y.ts'
   expect(checkFolders(sources, { node: ['rpc'], rpc: [] })).toEqual([
@@ -73,16 +73,16 @@ it('refuses an import that the table does not permit or that bypasses an index f
 })
 
 it('refuses an import of an add-on, even of types, that is not on the permitted list', () => {
-  const text = "import { a } from '../index.js'\nimport { b } from './b.js'\nimport type { c } from '../node/c.js'"
+  const text = "import { a } from '../index.ts'\nimport { b } from './b.ts'\nimport type { c } from '../node/c.ts'"
   expect(checkAddOns(one(text, 'src/once/a.ts'), ['src/index.ts'])).toEqual([
     'src/once/a.ts must not import src/node/c.ts',
   ])
 })
 
 it('refuses a cycle of files, even if one of its imports is a type import', () => {
-  const files = { 'src/a.ts': "import { b } from './b.js'", 'src/c.ts': "import { b } from './b.js'" }
+  const files = { 'src/a.ts': "import { b } from './b.ts'", 'src/c.ts': "import { b } from './b.ts'" }
   expect(checkCycles(all({ ...files, 'src/b.ts': '' }))).toEqual([])
-  expect(checkCycles(all({ ...files, 'src/b.ts': "import type { a } from './a.js'" }))).toEqual([
+  expect(checkCycles(all({ ...files, 'src/b.ts': "import type { a } from './a.ts'" }))).toEqual([
     'src/a.ts -> src/b.ts -> src/a.ts',
   ])
 })

@@ -4,7 +4,7 @@
  * success.
  */
 import ts from 'typescript'
-import { ADD_ONS, type Capability, COMPUTING_IMPORTS, FOLDER_IMPORTS, folderOf, isIndex, PACKAGES } from './layers.js'
+import { ADD_ONS, type Capability, COMPUTING_IMPORTS, FOLDER_IMPORTS, folderOf, isIndex, PACKAGES } from './layers.ts'
 
 export interface Source {
   /** Relative to the repository, with forward slashes. */
@@ -90,7 +90,7 @@ export function parseImports(path: string, text: string): Source {
 
 function resolveImport(importer: string, specifier: string): string | undefined {
   if (!specifier.startsWith('.')) return undefined
-  return new URL(specifier, `file:///${importer}`).pathname.slice(1).replace(/\.js$/, '.ts')
+  return new URL(specifier, `file:///${importer}`).pathname.slice(1)
 }
 
 /** Reports capabilities that a file uses without permission, and unused permissions. */

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { entry } from '../../tsup.config.js'
-import { projectFiles } from '../support/project-files.js'
+import { entry } from '../../tsup.config.ts'
+import { projectFiles } from '../support/project-files.ts'
 import {
   checkAddOns,
   checkCore,
@@ -13,8 +13,8 @@ import {
   parse,
   parseImports,
   type Source,
-} from './checks.js'
-import { ADD_ONS, CORE, EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.js'
+} from './checks.ts'
+import { ADD_ONS, CORE, EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
@@ -48,7 +48,7 @@ it('add-ons take only public names and two pure checks from RPC, which they impo
     ...readFileSync(`${root}src/index.ts`, 'utf8').split(/\W+/),
   ])
   const names = ADD_ONS.flatMap((folder) => projectFiles(`src/${folder}`, '.ts'))
-    .flatMap((path) => [...readFileSync(`${root}${path}`, 'utf8').matchAll(/\{([^}]*)\} from '[./]*rpc\/index\.js'/g)])
+    .flatMap((path) => [...readFileSync(`${root}${path}`, 'utf8').matchAll(/\{([^}]*)\} from '[./]*rpc\/index\.ts'/g)])
     .flatMap(([, list = '']) => list.match(/\w+/g) ?? [])
   expect(names).toContain('currentCall')
   expect(names.filter((name) => !permitted.has(name))).toEqual([])

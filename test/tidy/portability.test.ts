@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { projectFiles } from '../support/project-files.js'
-import { FAST, FULL_ONLY } from '../support/vitest/suites.js'
-import { parseImports } from './checks.js'
+import { projectFiles } from '../support/project-files.ts'
+import { FAST, FULL_ONLY } from '../support/vitest/suites.ts'
+import { parseImports } from './checks.ts'
 
 /** Each rule has a pattern, a line that the pattern must find, and the portable alternative. */
 const RULES = {

@@ -1,7 +1,7 @@
 /** The version and the commit of a release resolve to each other. These checks need no git history. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { commitOf, nameOf, RELEASES } from '../../harness/releases.js'
+import { commitOf, nameOf, RELEASES } from '../../harness/releases.ts'
 
 const ROOT = new URL('../../', import.meta.url)
 const VERSIONS = RELEASES.filter(({ name, commit }) => name !== commit)

@@ -11,7 +11,7 @@ const ROOT = join(import.meta.dirname, '../..')
 const FAKE_NPM = `
 const fs = require('node:fs')
 console.log('fake npm', ...process.argv.slice(2))
-fs.mkdirSync('node_modules/tsx', { recursive: true })
+fs.mkdirSync('node_modules/tsup', { recursive: true })
 if (process.env.INTERRUPT) process.kill(process.pid, 'SIGKILL')
 else fs.writeFileSync('node_modules/.package-lock.json', '{}')
 `
@@ -59,7 +59,7 @@ describe.each(['pnpm.cjs', 'yarn.js'])('under %s', (manager) => {
   })
 
   it('the demo accepts the packages of this package manager, but the tests need those of npm', () => {
-    mkdirSync(join(clone, 'node_modules/tsx'), { recursive: true })
+    mkdirSync(join(clone, 'node_modules/tsup'), { recursive: true })
     expect(setUp(variables())).toMatchObject({ status: 0, stderr: '' })
     const forTests = { ...variables(), npm_lifecycle_event: 'test' }
     expect(setUp(forTests)).toMatchObject({ status: 2, stderr: expect.stringContaining('`npm run test`') })

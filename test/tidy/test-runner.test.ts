@@ -1,7 +1,7 @@
 /** The configuration of the test suites. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { resetEnvironment } from '../support/vitest/environment.js'
-import { workerCount } from '../support/vitest/worker-count.js'
+import { resetEnvironment } from '../support/vitest/environment.ts'
+import { workerCount } from '../support/vitest/worker-count.ts'
 
 it('the tests ignore the SHOAL_* variables and the NODE_ENV of the shell', () => {
   onTestFinished(() => void vi.unstubAllEnvs())

@@ -8,7 +8,7 @@ import {
   type ServiceClient,
   type StreamMethodOptions,
   stream,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 const Id = z.object({ id: z.string().transform(Number) })
 

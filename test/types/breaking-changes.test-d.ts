@@ -12,7 +12,7 @@ import {
   method,
   type Stream,
   stream,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 type AnyEntry = Method | Stream | EventDefinition
 type With<M extends AnyEntry> = Extract<DefinedContract<{ m: M }, Record<never, never>>, Contract>

@@ -1,5 +1,5 @@
 /** The types of a client. */
-import { closeOnSignal, createClient, defineService, method } from '../../src/index.js'
+import { closeOnSignal, createClient, defineService, method } from '../../src/index.ts'
 
 const Users = defineService('users', { version: '1.0.0' }, { get: method<[id: string], string>() })
 const starting = createClient({ logger: console, profile: 'debug' })

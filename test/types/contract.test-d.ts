@@ -1,7 +1,7 @@
 /** Checked by `tsc --noEmit`: what callers and providers of a contract can write, and what they cannot. */
 import { expectTypeOf } from 'vitest'
-import type { AnyApi, ApiStub, ContractStub } from '../../src/rpc/calls/stub.js'
-import { defineService, method, type ServiceClient, type ServiceImpl } from '../../src/rpc/index.js'
+import type { AnyApi, ApiStub, ContractStub } from '../../src/rpc/calls/stub.ts'
+import { defineService, method, type ServiceClient, type ServiceImpl } from '../../src/rpc/index.ts'
 
 interface User {
   readonly id: string

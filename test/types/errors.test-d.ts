@@ -11,7 +11,7 @@ import {
   method,
   type RpcError,
   type ShoalError,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 const Orders = defineService(
   'orders',

@@ -11,7 +11,7 @@ import {
   type ServiceClient,
   type ServiceImpl,
   type ShoalNode,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 interface Order {
   readonly id: string

@@ -1,6 +1,6 @@
 /** Checked by `tsc --noEmit`: what can be passed as `headers`, and what can be read from them. */
 import { expectTypeOf } from 'vitest'
-import type { CallOptions, PublishOptions, RemoteOptions, ShoalNode } from '../../src/index.js'
+import type { CallOptions, PublishOptions, RemoteOptions, ShoalNode } from '../../src/index.ts'
 
 declare const node: ShoalNode
 declare const options: CallOptions | PublishOptions

@@ -11,7 +11,7 @@ import {
   type ServiceRef,
   type ShoalNode,
   stream,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 interface User {
   readonly id: string

@@ -15,7 +15,7 @@ import {
   type ShoalNode,
   type SubscribeOptions,
   stream,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 declare const node: ShoalNode
 declare const text: string

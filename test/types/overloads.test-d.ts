@@ -16,7 +16,7 @@ import {
   type ShoalNode,
   type SubscribeOptions,
   type Subscription,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 type Order = { id: string }
 const version = '1.0.0'

@@ -6,7 +6,7 @@ import {
   type Registration,
   type ServiceImpl,
   type ShoalNode,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 declare const node: ShoalNode
 const Orders = defineService(

@@ -13,7 +13,7 @@ import {
   type Received,
   type ShoalNode,
   stream,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 declare class Amount {
   plus(other: number): Amount
@@ -23,7 +23,7 @@ declare class Currency {
   readonly isCurrency: true
   toJSON(): string
 }
-declare module '../../src/index.js' {
+declare module '../../src/index.ts' {
   interface RegisteredTypes {
     Currency: Currency
   }

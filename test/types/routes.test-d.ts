@@ -1,7 +1,7 @@
 /** Checked by `tsc --noEmit`: a route that takes arguments needs `input`, because a URL contains only text. */
 import { expectTypeOf } from 'vitest'
 import { z } from 'zod'
-import { defineService, type Method, method, type Stream, stream } from '../../src/index.js'
+import { defineService, type Method, method, type Stream, stream } from '../../src/index.ts'
 
 type Sum = { n: number }
 const input = z.object({ n: z.number() })

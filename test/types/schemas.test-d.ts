@@ -10,7 +10,7 @@ import {
   type ServiceImpl,
   type ShoalNode,
   type StandardSchemaV1,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 declare const byHand: StandardSchemaV1<string, number>
 declare const node: ShoalNode

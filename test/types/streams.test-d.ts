@@ -1,7 +1,7 @@
 /** Checked by `tsc --noEmit`: the types of streams, on both sides. */
 import { expectTypeOf } from 'vitest'
 import { z } from 'zod'
-import { defineService, method, type ServiceClient, type ServiceImpl, type ShoalNode, stream } from '../../src/index.js'
+import { defineService, method, type ServiceClient, type ServiceImpl, type ShoalNode, stream } from '../../src/index.ts'
 
 declare const node: ShoalNode
 

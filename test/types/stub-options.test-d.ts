@@ -11,7 +11,7 @@ import {
   type ShoalNode,
   type StubOptions,
   stream,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 const Cache = defineService(
   'cache',

@@ -1,10 +1,10 @@
 /** The documentation website. Its pages are the Markdown files of the repository; see pages.ts. */
 import { join } from 'node:path'
 import { defineConfig, type Plugin } from 'vitepress'
-import { deadLinks } from './dead-links.js'
-import { anchorOf, collectPage, collectPages, GENERATED, ROOT, sourcePages } from './pages.js'
-import { API_LINK, apiSidebar, manualSidebar } from './sidebar.js'
-import { fitTables } from './tables.js'
+import { deadLinks } from './dead-links.ts'
+import { anchorOf, collectPage, collectPages, GENERATED, ROOT, sourcePages } from './pages.ts'
+import { API_LINK, apiSidebar, manualSidebar } from './sidebar.ts'
+import { fitTables } from './tables.ts'
 
 /** Updates the browser when a page is edited during `npm run docs`. A new page needs a restart. */
 const watchPages: Plugin = {

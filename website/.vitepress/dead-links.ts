@@ -1,7 +1,7 @@
 /** VitePress checks links to pages. This check adds what it leaves out: anchors, the menus, and other kinds of files. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { filesIn } from './pages.js'
+import { filesIn } from './pages.ts'
 
 /** Returns `page: link` for each link in the built website whose file or anchor does not exist. */
 export function deadLinks(outDir: string): string[] {

@@ -2,7 +2,7 @@
  * The sidebars are derived from the lists in docs/README.md and website/api.md, so that each page is listed in only
  * one place.
  */
-import { filesIn, GENERATED, isForContributors, sitePath, sourcePages, translate } from './pages.js'
+import { filesIn, GENERATED, isForContributors, sitePath, sourcePages, translate } from './pages.ts'
 
 interface Group {
   readonly text: string

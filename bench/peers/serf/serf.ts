@@ -4,7 +4,7 @@
  * line. An agent buffers its log until it has joined, but prints its first line at once, which marks the start of the
  * join.
  */
-import type { Launch, Report } from '../../lib/line-process.js'
+import type { Launch, Report } from '../../lib/line-process.ts'
 
 /** Each agent has its own loopback address, so all agents can use the default ports. */
 export function launchSerf(name: string, address: string, seeds: string): Launch {

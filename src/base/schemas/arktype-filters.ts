@@ -2,9 +2,9 @@
  * Removes the undeclared keys that arktype keeps, and that the other schema libraries remove. arktype's own
  * `'+': 'delete'` would empty a model whose fields are getters, and would not see what `toJSON` returns.
  */
-import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.js'
-import { type Filter, LAST_ITEMS, type ModelHandling, outputFilterOf } from './listed-output.js'
-import { ARKTYPE, CLASS, OTHER } from './union-members.js'
+import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.ts'
+import { type Filter, LAST_ITEMS, type ModelHandling, outputFilterOf } from './listed-output.ts'
+import { ARKTYPE, CLASS, OTHER } from './union-members.ts'
 
 type Side = 'input' | 'output'
 type Converters = Record<Side, (options: object) => JsonSchema>

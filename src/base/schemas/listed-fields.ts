@@ -4,13 +4,13 @@
  */
 
 import { isMap, isSet } from 'node:util/types'
-import { tryOrUndefined } from '../errors.js'
-import { recordOf } from '../index-keys.js'
-import { isSameValue } from '../plain-value.js'
-import { dataOf } from '../to-json.js'
-import { runSchemaSync, type Schema } from './run-schema.js'
-import { runSchemaBounded } from './schema-sample.js'
-import { runOnSentForm } from './sent-form.js'
+import { tryOrUndefined } from '../errors.ts'
+import { recordOf } from '../index-keys.ts'
+import { isSameValue } from '../plain-value.ts'
+import { dataOf } from '../to-json.ts'
+import { runSchemaSync, type Schema } from './run-schema.ts'
+import { runSchemaBounded } from './schema-sample.ts'
+import { runOnSentForm } from './sent-form.ts'
 
 export type DataSchema = Schema<{ readonly value?: unknown; readonly issues?: unknown }>
 

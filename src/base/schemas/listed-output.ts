@@ -1,11 +1,11 @@
 /** Removes the fields that a JSON Schema does not list. It neither validates a value nor runs a transform. */
 
 import { isDate, isMap, isNativeError, isSet } from 'node:util/types'
-import { tryOrUndefined } from '../errors.js'
-import { recordFor } from '../index-keys.js'
-import { dataOf, toJsonMethodOf } from '../to-json.js'
-import { branchesOf, type JsonSchema, resolved, typesOf } from './json-schema.js'
-import { ARKTYPE, byMatchingMembers, byPassedTests, CLASS } from './union-members.js'
+import { tryOrUndefined } from '../errors.ts'
+import { recordFor } from '../index-keys.ts'
+import { dataOf, toJsonMethodOf } from '../to-json.ts'
+import { branchesOf, type JsonSchema, resolved, typesOf } from './json-schema.ts'
+import { ARKTYPE, byMatchingMembers, byPassedTests, CLASS } from './union-members.ts'
 
 export type Filter = (value: unknown) => unknown
 /** Gives the filter of a field, or `undefined` if the field is not listed. */

@@ -7,8 +7,8 @@
  * do not change what the schema returns, also when the application uses the schema itself.
  */
 import { isAsyncFunction } from 'node:util/types'
-import { tryOrUndefined } from '../errors.js'
-import { ignoreRejection, isThenable, whenSettled } from '../promises.js'
+import { tryOrUndefined } from '../errors.ts'
+import { ignoreRejection, isThenable, whenSettled } from '../promises.ts'
 
 export interface Schema<Result> {
   readonly '~standard': { readonly vendor: string; readonly validate: (value: unknown) => Result | Promise<Result> }

@@ -2,7 +2,7 @@
  * Normalizes the validation issues of a schema to plain data. Issues come from schema libraries and from other nodes,
  * so their number and size are limited.
  */
-import { clip } from '../names.js'
+import { clip } from '../names.ts'
 
 /** One validation issue that a schema reported. */
 export interface SchemaFault {

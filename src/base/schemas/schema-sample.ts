@@ -5,10 +5,10 @@
  * from a sample, which is a copy with shorter arrays.
  */
 
-import { tryOrUndefined } from '../errors.js'
-import { recordOf } from '../index-keys.js'
-import { issuesWithoutCallbacks, mayHave, runSchema, type Schema } from './run-schema.js'
-import { type SchemaFault, schemaFaults } from './schema-faults.js'
+import { tryOrUndefined } from '../errors.ts'
+import { recordOf } from '../index-keys.ts'
+import { issuesWithoutCallbacks, mayHave, runSchema, type Schema } from './run-schema.ts'
+import { type SchemaFault, schemaFaults } from './schema-faults.ts'
 
 /** A value is large from this many list items and nested objects on. */
 const LARGE_COUNT = 10_000

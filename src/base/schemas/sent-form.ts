@@ -4,9 +4,9 @@
  */
 
 import { isDate, isMap, isSet } from 'node:util/types'
-import { recordOf } from '../index-keys.js'
-import { dataOf } from '../to-json.js'
-import { runSchemaSync, type Schema } from './run-schema.js'
+import { recordOf } from '../index-keys.ts'
+import { dataOf } from '../to-json.ts'
+import { runSchemaSync, type Schema } from './run-schema.ts'
 
 type Outcome = { readonly value?: unknown; readonly issues?: unknown }
 type Path = readonly PropertyKey[]

@@ -1,7 +1,7 @@
 /** Finds the members of a union that a value matches, by their JSON Schema. Constraints such as `pattern` are ignored. */
 import { isDate, isMap, isSet } from 'node:util/types'
-import { dataOf } from '../to-json.js'
-import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.js'
+import { dataOf } from '../to-json.ts'
+import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.ts'
 
 /** A keyword of a root that comes from arktype, and so describes exactly which values each member accepts. */
 export const ARKTYPE = 'x-arktype'

@@ -2,18 +2,18 @@
  * Without a method, the `bench` command measures the latency and throughput of calls to each node. It calls a method that does not exist,
  * so the request makes a full round trip without running application code. The number of calls is bounded.
  */
-import { systemClock } from '../../base/clock.js'
-import { isRpcError } from '../../base/errors.js'
-import type { ClusterClient } from '../../client/cluster-client.js'
-import { Percentiles } from '../../node/diagnostics/percentiles.js'
-import { NODE_MODULE } from '../../node/diagnostics/stats-service.js'
-import type { Environment } from '../../node/options/environment.js'
-import { PROBE_METHOD, type Rpc } from '../../rpc/index.js'
-import { CliError } from '../cli-error.js'
-import { measureJoin } from '../load/convergence.js'
-import type { Screen } from '../screen.js'
-import type { Settings } from '../settings.js'
-import { formatTable, jsonLine, printTable } from '../text.js'
+import { systemClock } from '../../base/clock.ts'
+import { isRpcError } from '../../base/errors.ts'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import { Percentiles } from '../../node/diagnostics/percentiles.ts'
+import { NODE_MODULE } from '../../node/diagnostics/stats-service.ts'
+import type { Environment } from '../../node/options/environment.ts'
+import { PROBE_METHOD, type Rpc } from '../../rpc/index.ts'
+import { CliError } from '../cli-error.ts'
+import { measureJoin } from '../load/convergence.ts'
+import type { Screen } from '../screen.ts'
+import type { Settings } from '../settings.ts'
+import { formatTable, jsonLine, printTable } from '../text.ts'
 
 interface BenchSettings extends Settings {
   /** With `--join`, the environment of the node that joins. */

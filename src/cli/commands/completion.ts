@@ -2,7 +2,7 @@
  * The `completion` command. Each script passes the words typed so far to `shoal __complete`. Without a suggestion, the
  * shell completes file names.
  */
-import { CliError } from '../cli-error.js'
+import { CliError } from '../cli-error.ts'
 
 const SCRIPTS: Readonly<Record<string, string>> = {
   bash: `_shoal() {

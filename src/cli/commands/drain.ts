@@ -3,11 +3,11 @@
  * it does the same for the node's background work.
  */
 
-import { isBuiltIn } from '../../base/names.js'
-import type { DrainState } from '../../node/diagnostics/control.js'
-import { CliError } from '../cli-error.js'
-import { assertLive, type Context, callControl, delay, formatFailure, type NodeResult } from '../control-client.js'
-import { jsonLine, pluralize, printTable, sanitize } from '../text.js'
+import { isBuiltIn } from '../../base/names.ts'
+import type { DrainState } from '../../node/diagnostics/control.ts'
+import { CliError } from '../cli-error.ts'
+import { assertLive, type Context, callControl, delay, formatFailure, type NodeResult } from '../control-client.ts'
+import { jsonLine, pluralize, printTable, sanitize } from '../text.ts'
 
 export interface DrainTarget {
   readonly node: string

@@ -2,14 +2,14 @@
  * The `faults` command prints the faults (background errors and warnings) of all nodes until Ctrl-C. It also follows
  * nodes that join or restart.
  */
-import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import type { FaultBatch } from '../../node/diagnostics/fault-log.js'
-import { NODE_MODULE } from '../../node/diagnostics/stats-service.js'
-import type { Rpc } from '../../rpc/index.js'
-import { CliError } from '../cli-error.js'
-import { type Context, delay, failureOf, formatFailure, mapNodes } from '../control-client.js'
-import { jsonLine, pluralize, printLogLine, sanitize } from '../text.js'
-import { pollChanges } from './watch.js'
+import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
+import type { FaultBatch } from '../../node/diagnostics/fault-log.ts'
+import { NODE_MODULE } from '../../node/diagnostics/stats-service.ts'
+import type { Rpc } from '../../rpc/index.ts'
+import { CliError } from '../cli-error.ts'
+import { type Context, delay, failureOf, formatFailure, mapNodes } from '../control-client.ts'
+import { jsonLine, pluralize, printLogLine, sanitize } from '../text.ts'
+import { pollChanges } from './watch.ts'
 
 /** The state of following one node. A restarted node gets a new subscription. */
 interface Subscription {

@@ -2,12 +2,12 @@
  * The `forget` command removes a dead member from the member list of every node, but only after each node has confirmed
  * that the member is not alive.
  */
-import { tryParseHostPort } from '../../base/address.js'
-import { isLive } from '../../client/live-member.js'
-import type { MemberState } from '../../membership/index.js'
-import { CliError } from '../cli-error.js'
-import { type Context, callControl, formatFailure, mapNodes, type NodeResult } from '../control-client.js'
-import { formatNames, jsonLine, pluralize, printTable, sanitize } from '../text.js'
+import { tryParseHostPort } from '../../base/address.ts'
+import { isLive } from '../../client/live-member.ts'
+import type { MemberState } from '../../membership/index.ts'
+import { CliError } from '../cli-error.ts'
+import { type Context, callControl, formatFailure, mapNodes, type NodeResult } from '../control-client.ts'
+import { formatNames, jsonLine, pluralize, printTable, sanitize } from '../text.ts'
 
 type StateResult = NodeResult<MemberState | null>
 

@@ -1,7 +1,7 @@
 /** The `inspect` command prints the result of `node.inspect()` on one node as JSON. */
-import { CliError } from '../cli-error.js'
-import { assertLive, type Context, callControl, formatFailure } from '../control-client.js'
-import { jsonLine, sanitize } from '../text.js'
+import { CliError } from '../cli-error.ts'
+import { assertLive, type Context, callControl, formatFailure } from '../control-client.ts'
+import { jsonLine, sanitize } from '../text.ts'
 
 /** Throws a CliError if the request fails. */
 export async function inspect({ client, screen, settings }: Context, node: string): Promise<void> {

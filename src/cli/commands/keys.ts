@@ -1,17 +1,17 @@
 /**
  * The `keys list` and `keys rotate` commands. They print fingerprints, never keys. `nextRotationStep` plans each round.
  */
-import { messageOf } from '../../base/names.js'
-import { Keyring } from '../../membership/index.js'
-import type { KeyState } from '../../node/diagnostics/control.js'
-import { fingerprintOf, wrapKey } from '../../node/diagnostics/key-transfer.js'
-import { CliError } from '../cli-error.js'
-import { delay, formatFailure, mapNodes, type NodeResult } from '../control-client.js'
-import { RotationClient } from '../keys/rotation-client.js'
-import { nextRotationStep, type RotationStep } from '../keys/rotation-plan.js'
-import type { Screen } from '../screen.js'
-import type { Settings } from '../settings.js'
-import { formatNames, jsonLine, pluralize, printTable, sanitize } from '../text.js'
+import { messageOf } from '../../base/names.ts'
+import { Keyring } from '../../membership/index.ts'
+import type { KeyState } from '../../node/diagnostics/control.ts'
+import { fingerprintOf, wrapKey } from '../../node/diagnostics/key-transfer.ts'
+import { CliError } from '../cli-error.ts'
+import { delay, formatFailure, mapNodes, type NodeResult } from '../control-client.ts'
+import { RotationClient } from '../keys/rotation-client.ts'
+import { nextRotationStep, type RotationStep } from '../keys/rotation-plan.ts'
+import type { Screen } from '../screen.ts'
+import type { Settings } from '../settings.ts'
+import { formatNames, jsonLine, pluralize, printTable, sanitize } from '../text.ts'
 
 interface KeyOptions {
   /** The value of `SHOAL_NEW_KEY`. */

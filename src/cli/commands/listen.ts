@@ -1,11 +1,11 @@
 /** The `listen` command joins the cluster and prints the events that match a pattern. */
 
-import type { ClusterClient } from '../../client/cluster-client.js'
-import { currentCall } from '../../rpc/index.js'
-import { joinCluster } from '../join-cluster.js'
-import type { Screen } from '../screen.js'
-import type { Settings } from '../settings.js'
-import { jsonLine, printLogLine, sanitize } from '../text.js'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import { currentCall } from '../../rpc/index.ts'
+import { joinCluster } from '../join-cluster.ts'
+import type { Screen } from '../screen.ts'
+import type { Settings } from '../settings.ts'
+import { jsonLine, printLogLine, sanitize } from '../text.ts'
 
 /**
  * Prints each matching event until Ctrl-C. The subscription has no group, so it takes no events away from other

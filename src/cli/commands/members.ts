@@ -1,13 +1,13 @@
 /** The `members` command lists the nodes of the cluster. Other commands reuse its filter and its member summary. */
 
-import type { ClusterClient } from '../../client/cluster-client.js'
-import { isLive } from '../../client/live-member.js'
-import type { Member } from '../../membership/index.js'
-import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import { isBootId, timeOfBootId } from '../../registry/index.js'
-import { CliError } from '../cli-error.js'
-import type { Screen } from '../screen.js'
-import { formatDuration, jsonLine, printTable, sanitize } from '../text.js'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import { isLive } from '../../client/live-member.ts'
+import type { Member } from '../../membership/index.ts'
+import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
+import { isBootId, timeOfBootId } from '../../registry/index.ts'
+import { CliError } from '../cli-error.ts'
+import type { Screen } from '../screen.ts'
+import { formatDuration, jsonLine, printTable, sanitize } from '../text.ts'
 
 /** The sort order of member states, with live members first. */
 const ORDER: readonly Member['state'][] = ['alive', 'suspect', 'left', 'dead']

@@ -1,12 +1,12 @@
 /** The `publish` command joins the cluster, publishes one event and reports who accepted it. */
-import { isShoalError } from '../../base/errors.js'
-import type { ClusterClient } from '../../client/cluster-client.js'
-import { CliError } from '../cli-error.js'
-import { joinCluster } from '../join-cluster.js'
-import { checkHeaders } from '../rpc-client.js'
-import type { Screen } from '../screen.js'
-import type { Settings } from '../settings.js'
-import { jsonLine, sanitize } from '../text.js'
+import { isShoalError } from '../../base/errors.ts'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import { CliError } from '../cli-error.ts'
+import { joinCluster } from '../join-cluster.ts'
+import { checkHeaders } from '../rpc-client.ts'
+import type { Screen } from '../screen.ts'
+import type { Settings } from '../settings.ts'
+import { jsonLine, sanitize } from '../text.ts'
 
 /**
  * Publishes one event. Throws a CliError if no subscriber accepted it, or if a group with `retries` did not handle

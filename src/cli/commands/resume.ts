@@ -1,8 +1,8 @@
 /** The `resume` command ends a drain, so that the services of a node accept calls again. */
 
-import { assertLive, type Context, callControl } from '../control-client.js'
-import { sanitize } from '../text.js'
-import { type DrainTarget, nameOf, printState, servicesOf } from './drain.js'
+import { assertLive, type Context, callControl } from '../control-client.ts'
+import { sanitize } from '../text.ts'
+import { type DrainTarget, nameOf, printState, servicesOf } from './drain.ts'
 
 /** Throws a CliError if the request fails. */
 export async function resume(action: Context, target: DrainTarget): Promise<void> {

@@ -3,14 +3,14 @@
  * runs, so their answers are merged.
  */
 
-import { splitBy } from '../../base/group-by.js'
-import type { ClusterClient } from '../../client/cluster-client.js'
-import { type JobStatus, type LastRun, noOutcomes } from '../../once/job-log.js'
-import { ONCE_SERVICE, OUTCOMES } from '../../once/lease.js'
-import { CliError } from '../cli-error.js'
-import type { Screen } from '../screen.js'
-import { formatDuration, jsonLine, printTable, sanitize } from '../text.js'
-import type { ListingOptions } from './members.js'
+import { splitBy } from '../../base/group-by.ts'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import { type JobStatus, type LastRun, noOutcomes } from '../../once/job-log.ts'
+import { ONCE_SERVICE, OUTCOMES } from '../../once/lease.ts'
+import { CliError } from '../cli-error.ts'
+import type { Screen } from '../screen.ts'
+import { formatDuration, jsonLine, printTable, sanitize } from '../text.ts'
+import type { ListingOptions } from './members.ts'
 
 /** How far the clock of the machine that runs the command may be behind the clocks of the nodes. */
 const CLOCK_SKEW_MS_MAX = 60_000

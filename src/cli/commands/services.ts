@@ -1,16 +1,16 @@
 /** The `services` command lists the service instances and consumer groups of the cluster as tables or as JSON. */
 
-import { splitBy } from '../../base/group-by.js'
-import { isBuiltIn } from '../../base/names.js'
-import type { ClusterClient } from '../../client/cluster-client.js'
-import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.js'
-import type { Instance } from '../../registry/index.js'
-import { CliError } from '../cli-error.js'
-import { groupsOf } from '../consumer-groups.js'
-import { describeMeta } from '../instance-meta.js'
-import type { Screen } from '../screen.js'
-import { formatDuration, formatNames, jsonLine, printTable, sanitize, truncate } from '../text.js'
-import type { ListingOptions } from './members.js'
+import { splitBy } from '../../base/group-by.ts'
+import { isBuiltIn } from '../../base/names.ts'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.ts'
+import type { Instance } from '../../registry/index.ts'
+import { CliError } from '../cli-error.ts'
+import { groupsOf } from '../consumer-groups.ts'
+import { describeMeta } from '../instance-meta.ts'
+import type { Screen } from '../screen.ts'
+import { formatDuration, formatNames, jsonLine, printTable, sanitize, truncate } from '../text.ts'
+import type { ListingOptions } from './members.ts'
 
 /** Throws a CliError if `name` has no running instance. */
 export function showServices(

@@ -1,14 +1,14 @@
 /**
  * The `wait` command exits once a service has enough running instances. It retries while the seeds are still starting.
  */
-import type { ClusterClient } from '../../client/cluster-client.js'
-import { CliError, EXIT_CODES } from '../cli-error.js'
-import { connectClient } from '../connect-client.js'
-import { delay } from '../control-client.js'
-import type { Screen } from '../screen.js'
-import type { Settings } from '../settings.js'
-import { formatNames, jsonLine, pluralize, sanitize } from '../text.js'
-import { otherServicesHint } from './services.js'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import { CliError, EXIT_CODES } from '../cli-error.ts'
+import { connectClient } from '../connect-client.ts'
+import { delay } from '../control-client.ts'
+import type { Screen } from '../screen.ts'
+import type { Settings } from '../settings.ts'
+import { formatNames, jsonLine, pluralize, sanitize } from '../text.ts'
+import { otherServicesHint } from './services.ts'
 
 interface WaitOptions {
   readonly service: string

@@ -1,13 +1,13 @@
 /** The `watch` command prints one line for each change of a member or service, until Ctrl-C. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { messageOf } from '../../base/names.js'
-import type { ClusterClient } from '../../client/cluster-client.js'
-import type { Member } from '../../membership/index.js'
-import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import type { Screen } from '../screen.js'
-import { jsonLine, printLogLine, sanitize } from '../text.js'
-import { describeMember } from './members.js'
-import { describeInstance } from './services.js'
+import { messageOf } from '../../base/names.ts'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import type { Member } from '../../membership/index.ts'
+import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
+import type { Screen } from '../screen.ts'
+import { jsonLine, printLogLine, sanitize } from '../text.ts'
+import { describeMember } from './members.ts'
+import { describeInstance } from './services.ts'
 
 const INTERVAL_MS = 1_000
 

@@ -2,11 +2,11 @@
  * The `alarms` check of `doctor` names the alarms of `shoal/keyed` that are overdue. Their age alone is only a note,
  * because one key can fail for good, and a backlog can be draining.
  */
-import { splitBy } from '../../base/group-by.js'
-import type { NodeReport } from '../../node/diagnostics/report.js'
-import { pluralize } from '../text.js'
-import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
-import type { Snapshot } from './snapshot.js'
+import { splitBy } from '../../base/group-by.ts'
+import type { NodeReport } from '../../node/diagnostics/report.ts'
+import { pluralize } from '../text.ts'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.ts'
+import type { Snapshot } from './snapshot.ts'
 
 const OVERDUE_MS = 60_000
 /** Fewer alarms can fail in a row by chance, or for reasons of their own. */

@@ -2,13 +2,13 @@
  * The `causes` check of `doctor` prints the verdicts of the service map, so that it agrees with `top` and `ui`. It
  * reports only notes, because a method may be slow by design, and the traffic covers only a few seconds.
  */
-import type { LastError } from '../../node/diagnostics/report.js'
-import { graphOf, type Vertex } from '../service-map/service-graph.js'
-import { type Judgement, type Judgements, judge } from '../service-map/verdicts.js'
-import type { NodeRow } from '../stats-board.js'
-import { type Finding, quoteNames, toFindings } from './finding.js'
-import { answerOf, type Snapshot, statsOf } from './snapshot.js'
-import { methodNamedIn } from './subscriber-names.js'
+import type { LastError } from '../../node/diagnostics/report.ts'
+import { graphOf, type Vertex } from '../service-map/service-graph.ts'
+import { type Judgement, type Judgements, judge } from '../service-map/verdicts.ts'
+import type { NodeRow } from '../stats-board.ts'
+import { type Finding, quoteNames, toFindings } from './finding.ts'
+import { answerOf, type Snapshot, statsOf } from './snapshot.ts'
+import { methodNamedIn } from './subscriber-names.ts'
 
 export function judgeTraffic({ answered, members, instances }: Snapshot): Judgements {
   if (answered.every(({ traffic }) => traffic === undefined)) return new Map()

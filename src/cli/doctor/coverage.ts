@@ -3,9 +3,9 @@
  * and names the other nodes, so that it cannot contradict what another check reports about them.
  */
 
-import { isLive } from '../../client/live-member.js'
-import { type Problem, quoteNames } from './finding.js'
-import type { Probe, Snapshot } from './snapshot.js'
+import { isLive } from '../../client/live-member.ts'
+import { type Problem, quoteNames } from './finding.ts'
+import type { Probe, Snapshot } from './snapshot.ts'
 
 export interface Claim {
   /** Whether the check has data from a node that answered. By default, it has data from all of them. */

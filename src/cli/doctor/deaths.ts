@@ -3,18 +3,18 @@
  * one. A crash loop is a failure even while the process is running.
  */
 
-import { splitBy } from '../../base/group-by.js'
-import { isBuiltIn } from '../../base/names.js'
-import { isLive } from '../../client/live-member.js'
-import type { Member } from '../../membership/index.js'
-import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import type { Crash, Death } from '../../node/diagnostics/death-log.js'
-import { RECENT_MS } from '../../node/diagnostics/retention.js'
-import type { Suggest } from '../suggestion.js'
-import { passed } from './coverage.js'
-import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
-import type { InstanceLoss } from './services.js'
-import type { Snapshot } from './snapshot.js'
+import { splitBy } from '../../base/group-by.ts'
+import { isBuiltIn } from '../../base/names.ts'
+import { isLive } from '../../client/live-member.ts'
+import type { Member } from '../../membership/index.ts'
+import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
+import type { Crash, Death } from '../../node/diagnostics/death-log.ts'
+import { RECENT_MS } from '../../node/diagnostics/retention.ts'
+import type { Suggest } from '../suggestion.ts'
+import { passed } from './coverage.ts'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.ts'
+import type { InstanceLoss } from './services.ts'
+import type { Snapshot } from './snapshot.ts'
 
 const LOOP_CRASHES = 3
 /** A supervisor may start the next process this long before the crash is detected. */

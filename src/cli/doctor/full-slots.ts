@@ -1,8 +1,8 @@
 /** Names the methods and subscribers whose concurrency slots are all taken, for the `calls` check of `doctor`. */
-import { pluralize } from '../text.js'
-import { type FullSlots, sumUnfinished, type UnfinishedSum } from '../unfinished-calls.js'
-import { formatSpan, type Problem, quoteNames } from './finding.js'
-import type { Snapshot } from './snapshot.js'
+import { pluralize } from '../text.ts'
+import { type FullSlots, sumUnfinished, type UnfinishedSum } from '../unfinished-calls.ts'
+import { formatSpan, type Problem, quoteNames } from './finding.ts'
+import type { Snapshot } from './snapshot.ts'
 
 export function fullSlotProblems(snapshot: Snapshot): Problem[] {
   const rows = snapshot.reports.flatMap(({ name, report }) => report.unfinished.map((row) => ({ ...row, node: name })))

@@ -1,10 +1,10 @@
 /** The `groups` check of `doctor` finds events that wait for a consumer group. */
-import { splitBy } from '../../base/group-by.js'
-import { pluralize } from '../text.js'
-import { BACKLOG_MIN } from '../thresholds.js'
-import { passed } from './coverage.js'
-import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
-import { reportOf, type Snapshot } from './snapshot.js'
+import { splitBy } from '../../base/group-by.ts'
+import { pluralize } from '../text.ts'
+import { BACKLOG_MIN } from '../thresholds.ts'
+import { passed } from './coverage.ts'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.ts'
+import { reportOf, type Snapshot } from './snapshot.ts'
 
 export function groupFindings(snapshot: Snapshot): Finding[] {
   const backlogs = snapshot.reports.flatMap(({ name, report }) => report.groups.map((each) => ({ ...each, name })))

@@ -3,15 +3,15 @@
  * An instance that was stopped deliberately produces only a note.
  */
 
-import { splitBy } from '../../base/group-by.js'
-import { isBuiltIn } from '../../base/names.js'
-import type { LostInstance } from '../../node/diagnostics/death-log.js'
-import { RECENT_MS } from '../../node/diagnostics/retention.js'
-import type { Instance } from '../../registry/index.js'
-import { clipResponseText } from '../response-shape.js'
-import type { Suggest } from '../suggestion.js'
-import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.js'
-import type { Snapshot } from './snapshot.js'
+import { splitBy } from '../../base/group-by.ts'
+import { isBuiltIn } from '../../base/names.ts'
+import type { LostInstance } from '../../node/diagnostics/death-log.ts'
+import { RECENT_MS } from '../../node/diagnostics/retention.ts'
+import type { Instance } from '../../registry/index.ts'
+import { clipResponseText } from '../response-shape.ts'
+import type { Suggest } from '../suggestion.ts'
+import { type Finding, formatSpan, type Problem, quoteNames, toFindings } from './finding.ts'
+import type { Snapshot } from './snapshot.ts'
 
 /** A service that has been starting for longer than this counts as down. */
 const STARTING_MS = 60_000

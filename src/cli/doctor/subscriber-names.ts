@@ -1,6 +1,6 @@
 /** Nodes run event handlers as methods of a built-in service. The CLI names the subscriber instead of that service. */
-import type { NodeReport } from '../../node/diagnostics/report.js'
-import { quoteNames } from './finding.js'
+import type { NodeReport } from '../../node/diagnostics/report.ts'
+import { quoteNames } from './finding.ts'
 
 /** The excluded methods belong to the service itself. */
 const HANDLER_NAME = /\bshoal\.events\.(?!(?:deliver|awaitTurn|releaseTurn|canAdopt|adopt)(?![^\s,:]))([^\s,]+)/

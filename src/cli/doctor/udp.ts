@@ -1,9 +1,9 @@
 /** The `udp` check of `doctor` reports where UDP is blocked, and in which direction. */
-import { misaddressedNames } from './addresses.js'
-import { passed } from './coverage.js'
-import { hasReportedOtherKeys, KEYS_FIX } from './faults.js'
-import { type Finding, type Problem, quoteNames, toFindings } from './finding.js'
-import type { Probe, Snapshot } from './snapshot.js'
+import { misaddressedNames } from './addresses.ts'
+import { passed } from './coverage.ts'
+import { hasReportedOtherKeys, KEYS_FIX } from './faults.ts'
+import { type Finding, type Problem, quoteNames, toFindings } from './finding.ts'
+import type { Probe, Snapshot } from './snapshot.ts'
 
 export function udpFindings(snapshot: Snapshot): Finding[] {
   const ok = passed(snapshot, { covers: ({ udp }) => udp === true, text: (node) => `every ${node} responds over UDP` })

@@ -3,13 +3,13 @@
  * one node.
  */
 
-import { splitBy } from '../../base/group-by.js'
-import { isLive } from '../../client/live-member.js'
-import { TAG_ZONE } from '../../membership/wire/tags.js'
-import { passed } from './coverage.js'
-import { hasReportedOtherKeys, KEYS_FIX } from './faults.js'
-import { type Finding, type Problem, quoteNames, toFindings } from './finding.js'
-import { bootKey, type Probe, type Snapshot } from './snapshot.js'
+import { splitBy } from '../../base/group-by.ts'
+import { isLive } from '../../client/live-member.ts'
+import { TAG_ZONE } from '../../membership/wire/tags.ts'
+import { passed } from './coverage.ts'
+import { hasReportedOtherKeys, KEYS_FIX } from './faults.ts'
+import { type Finding, type Problem, quoteNames, toFindings } from './finding.ts'
+import { bootKey, type Probe, type Snapshot } from './snapshot.ts'
 
 export function nameFindings(snapshot: Snapshot): Finding[] {
   const named = snapshot.answered.flatMap(({ own, address }) =>

@@ -2,12 +2,12 @@
  * Calls nodes while their encryption keys are being rotated. It is not known in advance which keys a node accepts, so
  * each known key is tried in turn, starting with the key that worked last.
  */
-import type { ClusterClient } from '../../client/cluster-client.js'
-import type { Control, KeyState } from '../../node/diagnostics/control.js'
-import type { Rpc } from '../../rpc/index.js'
-import { connectClient } from '../connect-client.js'
-import { type ControlRequest, callControl, mapNodes, type NodeResult } from '../control-client.js'
-import type { Settings } from '../settings.js'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import type { Control, KeyState } from '../../node/diagnostics/control.ts'
+import type { Rpc } from '../../rpc/index.ts'
+import { connectClient } from '../connect-client.ts'
+import { type ControlRequest, callControl, mapNodes, type NodeResult } from '../control-client.ts'
+import type { Settings } from '../settings.ts'
 
 const SEEDS_MAX = 5
 

@@ -3,10 +3,10 @@
  * step depends only on the current keys of all nodes. An interrupted rotation therefore resumes where it stopped, and a
  * node that has joined or restarted catches up before the other nodes proceed.
  */
-import type { KeyState } from '../../node/diagnostics/control.js'
-import type { NodeResult } from '../control-client.js'
-import { createSuggest, type Suggest } from '../suggestion.js'
-import { formatNames } from '../text.js'
+import type { KeyState } from '../../node/diagnostics/control.ts'
+import type { NodeResult } from '../control-client.ts'
+import { createSuggest, type Suggest } from '../suggestion.ts'
+import { formatNames } from '../text.ts'
 
 /** All keys are given as fingerprints. */
 interface RotationGoal {

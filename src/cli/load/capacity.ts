@@ -1,6 +1,6 @@
 /** Judges the steps of a search for capacity, and finds the highest rate that held. */
-import type { LoadOptions } from './load-options.js'
-import { type Latencies, LoadResults, type Succeeded } from './load-results.js'
+import type { LoadOptions } from './load-options.ts'
+import { type Latencies, LoadResults, type Succeeded } from './load-results.ts'
 
 /** The times are in ms since the end of the warm-up. */
 export interface TimedCall {

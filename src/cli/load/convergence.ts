@@ -1,15 +1,15 @@
 /** Joins the cluster as an additional node, and measures how soon the other nodes see it join and leave. */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type HostPort, tryParseHostPort } from '../../base/address.js'
-import { systemClock } from '../../base/clock.js'
-import type { ClusterClient } from '../../client/cluster-client.js'
-import type { Member } from '../../membership/index.js'
-import type { Environment } from '../../node/options/environment.js'
-import type { ShoalNode } from '../../node/shoal-node.js'
-import { CliError } from '../cli-error.js'
-import { joinCluster } from '../join-cluster.js'
-import type { Settings } from '../settings.js'
+import { type HostPort, tryParseHostPort } from '../../base/address.ts'
+import { systemClock } from '../../base/clock.ts'
+import type { ClusterClient } from '../../client/cluster-client.ts'
+import type { Member } from '../../membership/index.ts'
+import type { Environment } from '../../node/options/environment.ts'
+import type { ShoalNode } from '../../node/shoal-node.ts'
+import { CliError } from '../cli-error.ts'
+import { joinCluster } from '../join-cluster.ts'
+import type { Settings } from '../settings.ts'
 
 /** Convergence is measured by polling member lists, which are large in a large cluster. */
 export const POLLING = { nodesMax: 16, pauseMs: 10, limitMs: 30_000 } as const

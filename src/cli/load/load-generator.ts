@@ -1,9 +1,9 @@
 /** Sends the calls of a load test, on a fixed schedule or with a fixed concurrency. */
-import type { Clock } from '../../base/clock.js'
-import { Step, type TimedCall } from './capacity.js'
-import type { Arguments } from './load-arguments.js'
-import { IN_FLIGHT_MAX, type LoadOptions } from './load-options.js'
-import type { Failure, LoadResults } from './load-results.js'
+import type { Clock } from '../../base/clock.ts'
+import { Step, type TimedCall } from './capacity.ts'
+import type { Arguments } from './load-arguments.ts'
+import { IN_FLIGHT_MAX, type LoadOptions } from './load-options.ts'
+import type { Failure, LoadResults } from './load-results.ts'
 
 export interface SentCall {
   /** Rejects only with a `Failure`, such as an `RpcError`. */

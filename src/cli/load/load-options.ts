@@ -1,8 +1,8 @@
 /** Parses the options of a load test. */
-import { flagOption, numberOption, type ParsedOptions, textOption } from '../arguments.js'
-import { CliError } from '../cli-error.js'
-import { parseCall } from '../commands/call.js'
-import { type ArgumentSource, readArguments } from './load-arguments.js'
+import { flagOption, numberOption, type ParsedOptions, textOption } from '../arguments.ts'
+import { CliError } from '../cli-error.ts'
+import { parseCall } from '../commands/call.ts'
+import { type ArgumentSource, readArguments } from './load-arguments.ts'
 
 export interface LoadOptions {
   readonly service: string

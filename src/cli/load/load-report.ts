@@ -1,10 +1,10 @@
 /** Creates the report of a load test, prints it, and judges it. */
-import type { Screen } from '../screen.js'
-import { formatNumber, printTable, sanitize } from '../text.js'
-import { type Capacity, capacityOf } from './capacity.js'
-import type { LoadGenerator } from './load-generator.js'
-import type { LoadOptions } from './load-options.js'
-import type { Latencies, LoadResults, LoadSummary, Succeeded } from './load-results.js'
+import type { Screen } from '../screen.ts'
+import { formatNumber, printTable, sanitize } from '../text.ts'
+import { type Capacity, capacityOf } from './capacity.ts'
+import type { LoadGenerator } from './load-generator.ts'
+import type { LoadOptions } from './load-options.ts'
+import type { Latencies, LoadResults, LoadSummary, Succeeded } from './load-results.ts'
 
 export interface LoadReport extends LoadSummary, Partial<Capacity> {
   readonly seconds: number

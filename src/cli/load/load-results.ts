@@ -1,6 +1,6 @@
 /** Counts the outcomes of a load test: in total, for each instance, and for each second. All times are in ms. */
-import type { RpcError } from '../../base/errors.js'
-import { Percentiles } from '../../node/diagnostics/percentiles.js'
+import type { RpcError } from '../../base/errors.ts'
+import { Percentiles } from '../../node/diagnostics/percentiles.ts'
 
 /** A failure has the code of its `RpcError`, or `NOT_SENT` if too many calls were in flight. */
 export type Failure = Pick<RpcError, 'message' | 'executed'> &

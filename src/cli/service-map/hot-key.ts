@@ -1,7 +1,7 @@
 /** Decides whether one affinity key explains the overload of a service. */
-import { splitBy } from '../../base/group-by.js'
-import type { Unfinished } from '../unfinished-calls.js'
-import { isSignificant, type Measured, summarize } from './traffic-summary.js'
+import { splitBy } from '../../base/group-by.ts'
+import type { Unfinished } from '../unfinished-calls.ts'
+import { isSignificant, type Measured, summarize } from './traffic-summary.ts'
 
 /** Fewer calls may share a key by chance. */
 const HOT_KEY_CALLS_MIN = 8

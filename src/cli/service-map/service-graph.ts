@@ -3,18 +3,18 @@
  * shoal's own services are left out. `verdicts.ts` judges the graph, and `service-map.ts` turns it into a view.
  */
 
-import { isBuiltIn } from '../../base/names.js'
-import { patternProblem } from '../../events/event-name.js'
-import { NO_GROUP, PatternTree } from '../../events/subscriptions/pattern-tree.js'
-import type { Party } from '../../node/diagnostics/traffic.js'
-import type { Instance } from '../../registry/index.js'
-import { groupsOf } from '../consumer-groups.js'
-import { describeMeta } from '../instance-meta.js'
-import type { LostInstance } from '../lost-instances.js'
-import type { NodeRow } from '../stats-board.js'
-import type { Unfinished } from '../unfinished-calls.js'
-import { processNames } from './process-names.js'
-import { hasEnded, type Measured } from './traffic-summary.js'
+import { isBuiltIn } from '../../base/names.ts'
+import { patternProblem } from '../../events/event-name.ts'
+import { NO_GROUP, PatternTree } from '../../events/subscriptions/pattern-tree.ts'
+import type { Party } from '../../node/diagnostics/traffic.ts'
+import type { Instance } from '../../registry/index.ts'
+import { groupsOf } from '../consumer-groups.ts'
+import { describeMeta } from '../instance-meta.ts'
+import type { LostInstance } from '../lost-instances.ts'
+import type { NodeRow } from '../stats-board.ts'
+import type { Unfinished } from '../unfinished-calls.ts'
+import { processNames } from './process-names.ts'
+import { hasEnded, type Measured } from './traffic-summary.ts'
 
 export interface Vertex {
   readonly id: string

@@ -3,9 +3,9 @@
  * rows are counted and dropped.
  */
 
-import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../../node/diagnostics/traffic.js'
-import type { UnfinishedCalls } from '../../node/diagnostics/unfinished-calls.js'
-import { clipResponseText } from '../response-shape.js'
+import { type GroupBacklog, type Party, TRAFFIC_ROWS_MAX } from '../../node/diagnostics/traffic.ts'
+import type { UnfinishedCalls } from '../../node/diagnostics/unfinished-calls.ts'
+import { clipResponseText } from '../response-shape.ts'
 
 /** The fields have the meaning that they have in `ServedTraffic` and `EdgeTraffic`, but durations include uploads. */
 export interface TrafficRow {

@@ -1,7 +1,7 @@
 /** Adds up traffic rows from any number of nodes and seconds, and compares the totals with thresholds. */
-import { Percentiles } from '../../node/diagnostics/percentiles.js'
-import { FAILING_SHARE } from '../thresholds.js'
-import type { TrafficRow } from './traffic-samples.js'
+import { Percentiles } from '../../node/diagnostics/percentiles.ts'
+import { FAILING_SHARE } from '../thresholds.ts'
+import type { TrafficRow } from './traffic-samples.ts'
 
 /** A row with the node that reported it. */
 export interface Measured {

@@ -2,7 +2,7 @@
  * The data that `shoal ui` sends to its page, about once a second and immediately after a change. This file imports
  * nothing from Node.js, so that the browser script can use its types.
  */
-import type { ServiceMapView } from '../service-map/service-map-view.js'
+import type { ServiceMapView } from '../service-map/service-map-view.ts'
 
 export interface PageView {
   readonly cluster: string

@@ -2,16 +2,16 @@
  * Remembers the last error of each method and the restarts of each node, even if the node that reported them has died.
  * Both come from the reports that `doctor` reads, so the `authorize` hook of a node decides who may see them.
  */
-import { BoundedMap } from '../../base/bounded-map.js'
-import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.js'
-import type { Member } from '../../membership/index.js'
-import { TAG_BOOT_ID } from '../../membership/wire/tags.js'
-import type { NodeReport } from '../../node/diagnostics/report.js'
-import { RECENT_MS } from '../../node/diagnostics/retention.js'
-import { methodNamedIn, nameSubscriber } from '../doctor/subscriber-names.js'
-import type { MapVertex } from '../service-map/service-map-view.js'
-import { formatDuration, pluralize } from '../text.js'
-import type { ServiceView } from './page-view.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.ts'
+import type { Member } from '../../membership/index.ts'
+import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
+import type { NodeReport } from '../../node/diagnostics/report.ts'
+import { RECENT_MS } from '../../node/diagnostics/retention.ts'
+import { methodNamedIn, nameSubscriber } from '../doctor/subscriber-names.ts'
+import type { MapVertex } from '../service-map/service-map-view.ts'
+import { formatDuration, pluralize } from '../text.ts'
+import type { ServiceView } from './page-view.ts'
 
 const ENTRIES_MAX = 500
 const MEMBERS_MAX = 10_000

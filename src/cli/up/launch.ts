@@ -4,7 +4,7 @@
  */
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { Environment } from '../../node/options/environment.js'
+import type { Environment } from '../../node/options/environment.ts'
 
 export interface Launch {
   /** A command for the shell, or with `args` the path of a program. */

@@ -10,8 +10,8 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { isPortUnavailable } from '../../base/port-range.js'
-import { CliError } from '../cli-error.js'
+import { isPortUnavailable } from '../../base/port-range.ts'
+import { CliError } from '../cli-error.ts'
 
 export const PORT_MAX = 65_535
 const LOCK_DISTANCE = 10_000

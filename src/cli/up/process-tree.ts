@@ -9,7 +9,7 @@ import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:chil
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Launch } from './launch.js'
+import type { Launch } from './launch.ts'
 
 const IS_WINDOWS = process.platform === 'win32'
 const POLL_MS = 25

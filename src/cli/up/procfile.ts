@@ -1,7 +1,7 @@
 /** Reads a Procfile, in which each line has the form `name: command`. */
-import { messageOf } from '../../base/names.js'
-import { readTextFile } from '../../node/options/setting-file.js'
-import { CliError } from '../cli-error.js'
+import { messageOf } from '../../base/names.ts'
+import { readTextFile } from '../../node/options/setting-file.ts'
+import { CliError } from '../cli-error.ts'
 
 export interface ProcfileEntry {
   /** The prefix of the process's output. It has a number only if several lines have the same name. */

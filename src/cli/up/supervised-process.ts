@@ -1,11 +1,11 @@
 /** Runs one line of a Procfile: prefixes its output, reports how it ends, and stops or restarts it on request. */
 import { createInterface } from 'node:readline'
-import type { Environment } from '../../node/options/environment.js'
-import type { Screen } from '../screen.js'
-import { sanitize } from '../text.js'
-import { planLaunch } from './launch.js'
-import { ProcessTree } from './process-tree.js'
-import { withoutKeys } from './procfile.js'
+import type { Environment } from '../../node/options/environment.ts'
+import type { Screen } from '../screen.ts'
+import { sanitize } from '../text.ts'
+import { planLaunch } from './launch.ts'
+import { ProcessTree } from './process-tree.ts'
+import { withoutKeys } from './procfile.ts'
 
 interface ProcessOptions {
   readonly command: string

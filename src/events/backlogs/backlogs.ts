@@ -11,15 +11,15 @@
  * A subscriber that has no memory for an event gets a queue of its own, so that the other subscribers of its node do not
  * wait. That queue sends one window at a time. After a refusal it pauses, and then offers a single event.
  */
-import type { Clock, Timer } from '../../base/clock.js'
-import { addCount } from '../../base/counters.js'
-import type { Deadlines } from '../../base/deadlines.js'
-import { LinkedList } from '../../base/linked-list.js'
-import { within } from '../../base/promises.js'
-import { TaskBatcher } from '../../base/task-batcher.js'
-import type { DeliveryOutcome, StoredEvent, Target } from '../delivery.js'
-import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.js'
-import { Backpressure, STALL_MS } from './backpressure.js'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { addCount } from '../../base/counters.ts'
+import type { Deadlines } from '../../base/deadlines.ts'
+import { LinkedList } from '../../base/linked-list.ts'
+import { within } from '../../base/promises.ts'
+import { TaskBatcher } from '../../base/task-batcher.ts'
+import type { DeliveryOutcome, StoredEvent, Target } from '../delivery.ts'
+import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.ts'
+import { Backpressure, STALL_MS } from './backpressure.ts'
 
 /** Memory for the events that are queued for one unresponsive node. */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024

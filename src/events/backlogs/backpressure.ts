@@ -3,8 +3,8 @@
  * is. A node is making progress if it has replied within the last second. A new queue gets the same second for the first
  * reply, because a burst can fill the queue before any reply could have arrived.
  */
-import type { Deadlines, Expiring } from '../../base/deadlines.js'
-import type { DeliveryOutcome } from '../delivery.js'
+import type { Deadlines, Expiring } from '../../base/deadlines.ts'
+import type { DeliveryOutcome } from '../delivery.ts'
 
 /** The time without any reply after which a node counts as stalled. */
 export const STALL_MS = 1_000

@@ -3,8 +3,8 @@
  * and its size is unknown, so the growth of the heap since the backlog began is limited instead. A limit on the size of
  * the heap would take the contexts from a healthy process that has a large cache.
  */
-import { ShoalError } from '../../base/errors.js'
-import { FaultLimiter } from '../../base/faults.js'
+import { ShoalError } from '../../base/errors.ts'
+import { FaultLimiter } from '../../base/faults.ts'
 
 /** A healthy subscriber can have this many events waiting, so a shorter backlog always keeps its contexts. */
 const BACKLOG_MIN = 32

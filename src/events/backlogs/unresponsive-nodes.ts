@@ -4,10 +4,10 @@
  * A burst blocks the loop that must accept it, so on the publisher's own node a reply to an earlier call restarts that second.
  * A fast publisher can fill its heap with calls within that second, so this file also counts the memory of pending calls.
  */
-import type { Clock } from '../../base/clock.js'
-import { addCount } from '../../base/counters.js'
-import { Deadlines, type Expiring } from '../../base/deadlines.js'
-import { type EventMemory, LOW_MEMORY_BYTES, PENDING_EVENTS } from '../event-memory.js'
+import type { Clock } from '../../base/clock.ts'
+import { addCount } from '../../base/counters.ts'
+import { Deadlines, type Expiring } from '../../base/deadlines.ts'
+import { type EventMemory, LOW_MEMORY_BYTES, PENDING_EVENTS } from '../event-memory.ts'
 
 const REPLY_TIMEOUT_MS = 1_000
 

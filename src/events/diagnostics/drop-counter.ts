@@ -1,10 +1,10 @@
 /** Counts events that did not reach a subscriber, and reports them in a few EVENT_LOST faults and a summary a minute. */
-import { inIsolatedContext } from '../../base/async-context.js'
-import type { Clock, Timer } from '../../base/clock.js'
-import type { ShoalError } from '../../base/errors.js'
-import { createFault, FAULT_INTERVAL_MS } from '../../base/faults.js'
-import type { Missed } from '../receipt.js'
-import { NO_GROUP } from '../subscriptions/pattern-tree.js'
+import { inIsolatedContext } from '../../base/async-context.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { ShoalError } from '../../base/errors.ts'
+import { createFault, FAULT_INTERVAL_MS } from '../../base/faults.ts'
+import type { Missed } from '../receipt.ts'
+import { NO_GROUP } from '../subscriptions/pattern-tree.ts'
 
 type LossReason = 'not-delivered' | 'given-up'
 

@@ -5,8 +5,8 @@
  * slot that becomes free is therefore reserved for a waiting publisher that uses no more slots than the slot's previous
  * user does. Publishers with equal shares take turns in the order of their requests.
  */
-import { addCount } from '../../base/counters.js'
-import type { Load } from '../../rpc/index.js'
+import { addCount } from '../../base/counters.ts'
+import type { Load } from '../../rpc/index.ts'
 
 /** How long a reserved slot stays unused if its publisher sends no event. */
 const RESERVATION_MS = 1_000

@@ -2,7 +2,7 @@
  * Chooses the node that receives an event for a consumer group. If that node has several members of the group,
  * `subscribers.ts` chooses among them.
  */
-import { type Random, randomInt } from '../../base/random.js'
+import { type Random, randomInt } from '../../base/random.ts'
 
 export interface MemberChoiceParts {
   /** Name of this node. */

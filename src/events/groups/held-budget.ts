@@ -3,11 +3,11 @@
  * reserve, in which a group may use no more than remains free. Each further stuck group therefore takes at most half of
  * the remaining reserve, and healthy groups still find room.
  */
-import { BoundedMap } from '../../base/bounded-map.js'
-import { addCount } from '../../base/counters.js'
-import { RpcError, ShoalError } from '../../base/errors.js'
-import { FaultLimiter } from '../../base/faults.js'
-import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { addCount } from '../../base/counters.ts'
+import { RpcError, ShoalError } from '../../base/errors.ts'
+import { FaultLimiter } from '../../base/faults.ts'
+import { type EventMemory, LOW_MEMORY_BYTES } from '../event-memory.ts'
 
 /** Each event takes up to 1 KB of the heap besides its data, so the reserve is small. */
 const EVENTS = { limit: 100_000, reserve: 20_000 }

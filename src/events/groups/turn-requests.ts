@@ -3,10 +3,10 @@
  * on the members that are at their concurrency limit. A member replies when it has reserved a slot for this publisher
  * (see `fair-slots.ts`). The call carries no event, so the events stay free to go to any other member meanwhile.
  */
-import { inIsolatedContext } from '../../base/async-context.js'
-import type { Rpc } from '../../rpc/index.js'
-import { NO_TIMEOUT_MS, type StoredEvent } from '../delivery.js'
-import { EVENTS_SERVICE } from '../subscriptions/announcement.js'
+import { inIsolatedContext } from '../../base/async-context.ts'
+import type { Rpc } from '../../rpc/index.ts'
+import { NO_TIMEOUT_MS, type StoredEvent } from '../delivery.ts'
+import { EVENTS_SERVICE } from '../subscriptions/announcement.ts'
 
 type Headers = StoredEvent['headers']
 

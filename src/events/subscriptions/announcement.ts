@@ -3,14 +3,14 @@
  * service and has one entry per pair of pattern and group. The registry gossips that service like any other, which is
  * how publishers learn where to send an event.
  */
-import { addCount } from '../../base/counters.js'
-import { ShoalError } from '../../base/errors.js'
-import { nameProblem } from '../../base/names.js'
-import type { ServiceMeta } from '../../registry/index.js'
-import { patternProblem } from '../event-name.js'
-import { NO_GROUP, type PatternEntry } from './pattern-tree.js'
+import { addCount } from '../../base/counters.ts'
+import { ShoalError } from '../../base/errors.ts'
+import { nameProblem } from '../../base/names.ts'
+import type { ServiceMeta } from '../../registry/index.ts'
+import { patternProblem } from '../event-name.ts'
+import { NO_GROUP, type PatternEntry } from './pattern-tree.ts'
 
-export { EVENTS_SERVICE } from '../../base/names.js'
+export { EVENTS_SERVICE } from '../../base/names.ts'
 
 /** The maximum number of distinct pairs of pattern and group that one node can announce. */
 const SUBSCRIPTIONS_MAX = 10_000

@@ -3,13 +3,13 @@
  * nodes to return. It therefore keeps its first events for the groups with `retries` that it discovers in its first 30 s.
  * A group that subscribed after an event gets no replay, because it may have loaded the event's result from a database.
  */
-import { inIsolatedContext } from '../../base/async-context.js'
-import type { Clock, Timer } from '../../base/clock.js'
-import { tryOrUndefined } from '../../base/errors.js'
-import type { MemoryBudget } from '../../base/memory-budget.js'
-import type { StoredEvent } from '../delivery.js'
-import type { DropCounter } from '../diagnostics/drop-counter.js'
-import type { SubscriptionIndex } from './subscription-index.js'
+import { inIsolatedContext } from '../../base/async-context.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { tryOrUndefined } from '../../base/errors.ts'
+import type { MemoryBudget } from '../../base/memory-budget.ts'
+import type { StoredEvent } from '../delivery.ts'
+import type { DropCounter } from '../diagnostics/drop-counter.ts'
+import type { SubscriptionIndex } from './subscription-index.ts'
 
 const STARTING_MS = 30_000
 /** The memory for all kept events, and the approximate memory of one without its data and headers. */

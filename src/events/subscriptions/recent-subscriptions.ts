@@ -1,6 +1,6 @@
 /** Remembers subscriptions for a limited time after they have ended, and finds those that match an event. */
-import { BoundedMap } from '../../base/bounded-map.js'
-import { type PatternEntry, PatternTree } from './pattern-tree.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { type PatternEntry, PatternTree } from './pattern-tree.ts'
 
 const ENTRIES_MAX = 10_000
 

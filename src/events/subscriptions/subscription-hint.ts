@@ -5,8 +5,8 @@
  * the version of its latest subscription list. Nested calls inherit the header, and `publish` briefly waits until its
  * own node has received that version. If the wait is too short, `late-subscribers.ts` keeps the event.
  */
-import { HINT_HEADER } from '../../base/names.js'
-import { tryHeadersBytes } from '../../rpc/index.js'
+import { HINT_HEADER } from '../../base/names.ts'
+import { tryHeadersBytes } from '../../rpc/index.ts'
 
 type Headers = Readonly<Record<string, string>>
 

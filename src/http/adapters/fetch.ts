@@ -1,11 +1,11 @@
 /** Adapts the gateway to servers that use the Fetch API, such as Hono and Next.js. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
-import { unpooled } from '../../base/owned-bytes.js'
-import { bodyLost } from '../input/body-bytes.js'
-import type { Reply } from '../responses/replies.js'
-import type { Inbound, RequestHandler } from './inbound.js'
-import { abortResponse } from './node-response.js'
+import { unpooled } from '../../base/owned-bytes.ts'
+import { bodyLost } from '../input/body-bytes.ts'
+import type { Reply } from '../responses/replies.ts'
+import type { Inbound, RequestHandler } from './inbound.ts'
+import { abortResponse } from './node-response.ts'
 
 /** What Hono's Node.js server passes along with a request. Other servers pass something else, or nothing. */
 export interface NodeBindings {

@@ -3,10 +3,10 @@
  * again, so that the gateway parses and validates them like a body that it has read itself.
  */
 
-import { branchesOf, typesOf } from '../../base/schemas/json-schema.js'
-import type { Route } from '../routes.js'
-import { JSON_TYPE, MULTIPART_TYPE } from '../values.js'
-import type { Inbound, InboundBody } from './inbound.js'
+import { branchesOf, typesOf } from '../../base/schemas/json-schema.ts'
+import type { Route } from '../routes.ts'
+import { JSON_TYPE, MULTIPART_TYPE } from '../values.ts'
+import type { Inbound, InboundBody } from './inbound.ts'
 
 /** What a framework has kept of a body. */
 export interface Kept {

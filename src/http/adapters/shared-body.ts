@@ -11,9 +11,9 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
-import { markOwned } from '../../base/owned-bytes.js'
-import { type BodyStream, bodyLost, streamOnDemand } from '../input/body-bytes.js'
-import { JSON_TYPE, MULTIPART_TYPE } from '../values.js'
+import { markOwned } from '../../base/owned-bytes.ts'
+import { type BodyStream, bodyLost, streamOnDemand } from '../input/body-bytes.ts'
+import { JSON_TYPE, MULTIPART_TYPE } from '../values.ts'
 
 const AHEAD_BYTES_MAX = 1_048_576
 const AHEAD_CHUNKS_MAX = 4_096

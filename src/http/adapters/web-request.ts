@@ -1,8 +1,8 @@
 /** Creates the web `Request` that the option `headers` receives from a Node.js server. */
 import type { IncomingMessage } from 'node:http'
-import { tryOrUndefined } from '../../base/errors.js'
-import { badRequest } from '../responses/problem.js'
-import { ORIGIN } from './inbound.js'
+import { tryOrUndefined } from '../../base/errors.ts'
+import { badRequest } from '../responses/problem.ts'
+import { ORIGIN } from './inbound.ts'
 
 /** The most recent origin that was found to be valid. */
 let validOrigin = 'http://localhost'

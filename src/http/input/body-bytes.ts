@@ -1,7 +1,7 @@
 /** Reads the bytes of a request body, within its limits of size, time and memory. It knows nothing about their format. */
 import { Readable } from 'node:stream'
-import { badRequest, Problem } from '../responses/problem.js'
-import type { BodyMemory } from './body-memory.js'
+import { badRequest, Problem } from '../responses/problem.ts'
+import type { BodyMemory } from './body-memory.ts'
 
 export interface BodyLimits {
   readonly bytesMax: number

@@ -1,9 +1,9 @@
 /** Charges the body of one request to the memory budget, from its first chunk until its call ends. */
-import { allowsRough, budgetOf, CHARGED_ABOVE_BYTES } from '../../base/memory-budget.js'
-import { sizeOf } from '../../base/value-size.js'
-import type { ShoalNode } from '../../index.js'
-import { Problem } from '../responses/problem.js'
-import type { Route } from '../routes.js'
+import { allowsRough, budgetOf, CHARGED_ABOVE_BYTES } from '../../base/memory-budget.ts'
+import { sizeOf } from '../../base/value-size.ts'
+import type { ShoalNode } from '../../index.ts'
+import { Problem } from '../responses/problem.ts'
+import type { Route } from '../routes.ts'
 
 /** A list of empty objects takes the most memory for its text. */
 const HEAP_PER_BYTE_MAX = 24

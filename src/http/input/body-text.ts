@@ -1,7 +1,7 @@
 /** Decodes the text of a form by its declared charset. Invalid bytes are refused, never replaced. */
 
-import { badRequest, Problem } from '../responses/problem.js'
-import { quote } from './param-tree.js'
+import { badRequest, Problem } from '../responses/problem.ts'
+import { quote } from './param-tree.ts'
 
 const EXACT = { fatal: true, ignoreBOM: true }
 const UTF8 = new TextDecoder('utf-8', EXACT)

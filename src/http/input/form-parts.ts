@@ -1,5 +1,5 @@
 /** Decides from the shape of a field whether the field takes a file of a multipart form. */
-import { type Branch, isList, type Shape } from './shape.js'
+import { type Branch, isList, type Shape } from './shape.ts'
 
 /** Whether a field, or the items of its list, receive the content of a file. Items without a type receive anything. */
 export function takesContent(shape: Shape): boolean {

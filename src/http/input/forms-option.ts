@@ -1,6 +1,6 @@
 /** Validates the option `forms` of the gateway and of a route. */
-import { mustBe, type Rule } from '../../base/options.js'
-import type { HttpOptions } from '../../rpc/index.js'
+import { mustBe, type Rule } from '../../base/options.ts'
+import type { HttpOptions } from '../../rpc/index.ts'
 
 export type FormsOption = Exclude<HttpOptions['forms'], 'raw'>
 

@@ -1,14 +1,14 @@
 /** Turns URL-encoded and multipart forms into pairs of field names and values. It does not convert the values. */
 import { parse as parseMediaType } from 'content-type'
-import type { JsonSchema } from '../../base/schemas/json-schema.js'
-import { badRequest, Problem } from '../responses/problem.js'
-import { JSON_TYPE } from '../values.js'
-import { GrowingBuffer } from './body-bytes.js'
-import { decoderOf, isUtf8, unsupported } from './body-text.js'
-import { parseJson } from './json-body.js'
-import { FIELDS_MAX, type PartHead, tooManyFields } from './multipart.js'
-import { JsonPart, quote } from './param-tree.js'
-import { type Pair, pairsOf } from './params.js'
+import type { JsonSchema } from '../../base/schemas/json-schema.ts'
+import { badRequest, Problem } from '../responses/problem.ts'
+import { JSON_TYPE } from '../values.ts'
+import { GrowingBuffer } from './body-bytes.ts'
+import { decoderOf, isUtf8, unsupported } from './body-text.ts'
+import { parseJson } from './json-body.ts'
+import { FIELDS_MAX, type PartHead, tooManyFields } from './multipart.ts'
+import { JsonPart, quote } from './param-tree.ts'
+import { type Pair, pairsOf } from './params.ts'
 
 /**
  * A file of a multipart form, as a handler receives it. It is plain data, so that it can be sent to another node.

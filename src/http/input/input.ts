@@ -1,10 +1,10 @@
 /** Builds the input of a call from the path, query and body of a request. Throws a `Problem` for invalid input. */
 
-import { badRequest } from '../responses/problem.js'
-import type { Route } from '../routes.js'
-import { isFields } from './converter.js'
-import { FORM, GET_QUERY, Param, QUERY, quote } from './param-tree.js'
-import { Form, pairsOf, paramsOf, pathParamOf } from './params.js'
+import { badRequest } from '../responses/problem.ts'
+import type { Route } from '../routes.ts'
+import { isFields } from './converter.ts'
+import { FORM, GET_QUERY, Param, QUERY, quote } from './param-tree.ts'
+import { Form, pairsOf, paramsOf, pathParamOf } from './params.ts'
 
 interface RequestParts {
   readonly segments: readonly string[]

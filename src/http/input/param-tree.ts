@@ -2,7 +2,7 @@
  * The parameters of a request as a tree, which records only what the client wrote. Whether `a[0]` is a list item or an
  * object key, and whether a comma separates items, depends on the schema and is decided by the converter.
  */
-import { clip } from '../../base/names.js'
+import { clip } from '../../base/names.ts'
 
 /** Text, the plain data of an uploaded file, or a `JsonPart`. */
 export type ParamValue = string | object

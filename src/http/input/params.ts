@@ -10,8 +10,8 @@
  * Checking its input for these cases would need the same tokenizer that builds the tree here.
  */
 
-import { badRequest } from '../responses/problem.js'
-import { PATH, Param, type ParamValue, quote, type Source } from './param-tree.js'
+import { badRequest } from '../responses/problem.ts'
+import { PATH, Param, type ParamValue, quote, type Source } from './param-tree.ts'
 
 /** The value is `undefined` for a name without `=`. */
 export type Pair = readonly [name: string, value: ParamValue | undefined]

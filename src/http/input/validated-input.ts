@@ -1,9 +1,9 @@
 /** Validates the input of a route for a provider that does not have the contract. */
-import { listedFields } from '../../base/schemas/listed-fields.js'
-import { schemaFaults } from '../../base/schemas/schema-faults.js'
-import type { ShoalNode } from '../../index.js'
-import type { ServedRoute } from '../provider-check.js'
-import { badRequest, Problem } from '../responses/problem.js'
+import { listedFields } from '../../base/schemas/listed-fields.ts'
+import { schemaFaults } from '../../base/schemas/schema-faults.ts'
+import type { ShoalNode } from '../../index.ts'
+import type { ServedRoute } from '../provider-check.ts'
+import { badRequest, Problem } from '../responses/problem.ts'
 
 /** About as long as the retries of a stub last. */
 const WAIT_MS_MAX = 10_000

@@ -1,7 +1,7 @@
 /** Collects the named schemas of an OpenAPI document, and rewrites the references to them. */
-import { definitionOf, type JsonSchema } from '../../base/schemas/json-schema.js'
-import { NATIVE, OPAQUE } from '../json-schema.js'
-import { toJson } from '../values.js'
+import { definitionOf, type JsonSchema } from '../../base/schemas/json-schema.ts'
+import { NATIVE, OPAQUE } from '../json-schema.ts'
+import { toJson } from '../values.ts'
 
 /** Copies a part of a schema, and rewrites its references for the document. */
 type Embed = (part: JsonSchema) => JsonSchema

@@ -1,10 +1,10 @@
 /** Describes the forms that a route accepts, as media types of its OpenAPI request body. */
 
-import { branchesOf, type JsonSchema, resolved, typesOf, unionOf } from '../../base/schemas/json-schema.js'
-import { MULTIPART, URL_ENCODED } from '../input/body.js'
-import { isFileHead } from '../input/forms.js'
-import { NATIVE } from '../json-schema.js'
-import type { Route } from '../routes.js'
+import { branchesOf, type JsonSchema, resolved, typesOf, unionOf } from '../../base/schemas/json-schema.ts'
+import { MULTIPART, URL_ENCODED } from '../input/body.ts'
+import { isFileHead } from '../input/forms.ts'
+import { NATIVE } from '../json-schema.ts'
+import type { Route } from '../routes.ts'
 
 const BINARY: JsonSchema = { type: 'string', format: 'binary' }
 const DEEP_OBJECT = { style: 'deepObject', explode: true }

@@ -1,10 +1,10 @@
 /** Describes the parameters and the request body of a route in the OpenAPI document. */
 
-import { branchesOf, type JsonSchema, resolved, unionOf } from '../../base/schemas/json-schema.js'
-import { isList, isObject, type Shape, shapeOf } from '../input/shape.js'
-import { BYTES } from '../responses/replies.js'
-import type { Route } from '../routes.js'
-import { formContentOf, uploadContentOf, uploadFieldOf } from './openapi-forms.js'
+import { branchesOf, type JsonSchema, resolved, unionOf } from '../../base/schemas/json-schema.ts'
+import { isList, isObject, type Shape, shapeOf } from '../input/shape.ts'
+import { BYTES } from '../responses/replies.ts'
+import type { Route } from '../routes.ts'
+import { formContentOf, uploadContentOf, uploadFieldOf } from './openapi-forms.ts'
 
 /** Copies a part of the input schema, and rewrites its references for the document. */
 type Embed = (schema: JsonSchema) => JsonSchema

@@ -1,14 +1,14 @@
 /** Describes the responses of a route for the OpenAPI document: every status, with the media types that it can have. */
 
-import { branchesOf, type JsonSchema, typesOf } from '../../base/schemas/json-schema.js'
-import { runSchemaSync } from '../../base/schemas/run-schema.js'
-import type { StandardSchemaV1 } from '../../rpc/index.js'
-import { NATIVE } from '../json-schema.js'
-import { EVENTS } from '../responses/event-source.js'
-import { PROBLEM_TYPE, statusTextOf } from '../responses/problem.js'
-import { BYTES, hasBody } from '../responses/replies.js'
-import { LINES } from '../responses/stream-replies.js'
-import type { Route } from '../routes.js'
+import { branchesOf, type JsonSchema, typesOf } from '../../base/schemas/json-schema.ts'
+import { runSchemaSync } from '../../base/schemas/run-schema.ts'
+import type { StandardSchemaV1 } from '../../rpc/index.ts'
+import { NATIVE } from '../json-schema.ts'
+import { EVENTS } from '../responses/event-source.ts'
+import { PROBLEM_TYPE, statusTextOf } from '../responses/problem.ts'
+import { BYTES, hasBody } from '../responses/replies.ts'
+import { LINES } from '../responses/stream-replies.ts'
+import type { Route } from '../routes.ts'
 
 type Content = Record<string, { readonly schema: JsonSchema }>
 

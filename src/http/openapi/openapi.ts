@@ -1,11 +1,11 @@
 /** Generates the OpenAPI 3.1 document for the routes of a gateway. */
 
-import { tryOrUndefined } from '../../base/errors.js'
-import type { JsonSchema } from '../../base/schemas/json-schema.js'
-import type { Route } from '../routes.js'
-import { Components } from './components.js'
-import { requestOf } from './openapi-request.js'
-import { PROBLEM, responsesOf } from './openapi-responses.js'
+import { tryOrUndefined } from '../../base/errors.ts'
+import type { JsonSchema } from '../../base/schemas/json-schema.ts'
+import type { Route } from '../routes.ts'
+import { Components } from './components.ts'
+import { requestOf } from './openapi-request.ts'
+import { PROBLEM, responsesOf } from './openapi-responses.ts'
 
 /** The `info` object of the OpenAPI document. */
 export interface OpenApiInfo {

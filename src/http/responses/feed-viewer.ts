@@ -1,11 +1,11 @@
 /** The response to one request for a shared feed. A slow viewer queues no items, and delays no other viewer. */
-import { unpooled } from '../../base/owned-bytes.js'
-import type { Inbound } from '../adapters/inbound.js'
-import { eventFormat, isEventSource } from './event-source.js'
-import type { LastStep } from './open-stream.js'
-import type { SharedFeed } from './shared-feed.js'
-import { type Chunk, linesFormat } from './stream-format.js'
-import { abortAfterFlush } from './stream-replies.js'
+import { unpooled } from '../../base/owned-bytes.ts'
+import type { Inbound } from '../adapters/inbound.ts'
+import { eventFormat, isEventSource } from './event-source.ts'
+import type { LastStep } from './open-stream.ts'
+import type { SharedFeed } from './shared-feed.ts'
+import { type Chunk, linesFormat } from './stream-format.ts'
+import { abortAfterFlush } from './stream-replies.ts'
 
 export class FeedViewer {
   /** An adapter can set this function, to write items without the cost of resuming `chunks`. */

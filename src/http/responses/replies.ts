@@ -1,9 +1,9 @@
 /** Encodes the result of a call as an HTTP reply, independently of the server that sends it. */
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types'
-import { temporalName } from '../../base/temporal.js'
-import type { Route } from '../routes.js'
-import { JSON_TYPE, toJson } from '../values.js'
-import type { Problem } from './problem.js'
+import { temporalName } from '../../base/temporal.ts'
+import type { Route } from '../routes.ts'
+import { JSON_TYPE, toJson } from '../values.ts'
+import type { Problem } from './problem.ts'
 
 export interface Reply {
   readonly status: number

@@ -3,11 +3,11 @@
  * to the call as reply metadata. `headOf` reads them on the gateway, and validates them again because they come from
  * the network.
  */
-import { invalidInput } from '../../base/errors.js'
-import { describe } from '../../base/names.js'
-import { checkOptions, checkValue, flag, mustBe, type Rules } from '../../base/options.js'
-import { addReplyMetadata, type ReplyMetadata } from '../../rpc/index.js'
-import { statusRule } from '../routes.js'
+import { invalidInput } from '../../base/errors.ts'
+import { describe } from '../../base/names.ts'
+import { checkOptions, checkValue, flag, mustBe, type Rules } from '../../base/options.ts'
+import { addReplyMetadata, type ReplyMetadata } from '../../rpc/index.ts'
+import { statusRule } from '../routes.ts'
 
 type HeaderValue = string | number | Date | URL | readonly string[] | null | undefined
 

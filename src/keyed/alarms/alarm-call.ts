@@ -5,9 +5,9 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { isDeepStrictEqual } from 'node:util'
-import type { NodeClock } from '../../index.js'
-import { isPlainObject } from '../plain-data.js'
-import { alarmsOf, keepAlarms, runChange } from './alarms.js'
+import type { NodeClock } from '../../index.ts'
+import { isPlainObject } from '../plain-data.ts'
+import { alarmsOf, keepAlarms, runChange } from './alarms.ts'
 
 /** A due alarm that is set again becomes this much earlier, so that its time differs while it keeps its age. */
 const STEP_MS = 0.001

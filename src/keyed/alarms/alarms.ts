@@ -1,8 +1,8 @@
 /** The alarms in a state. They are data, so every release saves the same times, whichever names it knows. */
 import { isDeepStrictEqual } from 'node:util'
-import { invalidInput } from '../../base/errors.js'
-import { describe } from '../../base/names.js'
-import { isPlainObject } from '../plain-data.js'
+import { invalidInput } from '../../base/errors.ts'
+import { describe } from '../../base/names.ts'
+import { isPlainObject } from '../plain-data.ts'
 
 /** The names in the field `$alarms` of a state. */
 export type AlarmName<State> = unknown extends State

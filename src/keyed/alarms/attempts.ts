@@ -2,13 +2,13 @@
  * Delays an alarm whose handler crashes its process. A dead process reports nothing, so the store records each attempt
  * of a late alarm before the call, and the record is removed once the process has survived that call.
  */
-import { fnv1a } from '../../base/fnv.js'
-import { seededRandom } from '../../base/random.js'
-import type { NodeClock } from '../../index.js'
-import type { Monitor } from '../monitor.js'
-import { type AlarmId, type AttemptRecord, type AttemptStore, idOf } from '../stores/store.js'
-import { AttemptQueue } from './attempt-queue.js'
-import type { LateAlarms } from './late-alarms.js'
+import { fnv1a } from '../../base/fnv.ts'
+import { seededRandom } from '../../base/random.ts'
+import type { NodeClock } from '../../index.ts'
+import type { Monitor } from '../monitor.ts'
+import { type AlarmId, type AttemptRecord, type AttemptStore, idOf } from '../stores/store.ts'
+import { AttemptQueue } from './attempt-queue.ts'
+import type { LateAlarms } from './late-alarms.ts'
 
 const DELAY_MS = { min: 5_000, factor: 6, max: 900_000 } as const
 /** A process can take longer to die than the delay lasts, so the next owner itself waits for up to this long. */

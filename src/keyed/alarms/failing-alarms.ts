@@ -2,8 +2,8 @@
  * Counts the keys that show a broken handler of one alarm name, for the metric `shoal.keyed.failing`. Only an alarm that
  * this node has seen becoming due counts, because older alarms can fail for good while the handler works.
  */
-import type { NodeClock } from '../../index.js'
-import { OVERDUE_MS } from './scan.js'
+import type { NodeClock } from '../../index.ts'
+import { OVERDUE_MS } from './scan.ts'
 
 /** A provider with a rate limit refuses many calls in a row, but it accepts another call within this time. */
 const NO_SUCCESS_MS = 10_000

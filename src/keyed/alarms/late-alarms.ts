@@ -7,7 +7,7 @@
  *
  * A lane asks when it first queues a key, so the retries after an attempt that this process has survived are not late.
  */
-import { type AlarmId, idOf } from '../stores/store.js'
+import { type AlarmId, idOf } from '../stores/store.ts'
 
 /** If a scan lists this many alarms, every alarm counts as late. */
 const TRACKED_MAX = 100_000

@@ -1,6 +1,6 @@
 /** One pass over all due rows of a store, which can take several polls. It counts the due alarms and their age. */
-import type { NodeClock } from '../../index.js'
-import type { DueRow } from '../stores/store.js'
+import type { NodeClock } from '../../index.ts'
+import type { DueRow } from '../stores/store.ts'
 
 export const OVERDUE_MS = 60_000
 /** The age of further alarms with the time 0 is not measured. */

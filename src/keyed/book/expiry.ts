@@ -2,12 +2,12 @@
  * Forgets the expired operations of receipts, and of keys that have no other alarm. There can be millions of such rows, so
  * they are listed apart from the rows with due alarms, and they bypass the cache, from which they would evict the states.
  */
-import type { SchedulerParts } from '../alarms/scheduler.js'
-import { Unreadable } from '../state/rows.js'
-import { EXPIRY_OFFSET_MS } from '../state/store-rows.js'
-import type { DueRow } from '../stores/store.js'
-import { editBook } from './book.js'
-import { rememberedAt } from './receipts.js'
+import type { SchedulerParts } from '../alarms/scheduler.ts'
+import { Unreadable } from '../state/rows.ts'
+import { EXPIRY_OFFSET_MS } from '../state/store-rows.ts'
+import type { DueRow } from '../stores/store.ts'
+import { editBook } from './book.ts'
+import { rememberedAt } from './receipts.ts'
 
 const SWEEP_INTERVAL_MS = 30_000
 const ROWS_MAX = { perPage: 500, atOnce: 10 } as const

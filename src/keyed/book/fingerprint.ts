@@ -3,9 +3,9 @@
  * text must never change, and must not depend on the codec, on the order of fields or on the libraries of a program.
  */
 import { isMap, isSet, isTypedArray } from 'node:util/types'
-import { invalidInput, tryOrUndefined } from '../../base/errors.js'
-import { isPlainObject } from '../plain-data.js'
-import { digest } from './receipts.js'
+import { invalidInput, tryOrUndefined } from '../../base/errors.ts'
+import { isPlainObject } from '../plain-data.ts'
+import { digest } from './receipts.ts'
 
 /**
  * A client chooses both the ID and the input, so the hash is long enough that nobody can search for two inputs that share

@@ -2,8 +2,8 @@
  * Tells the moves of a deploy from those of an unstable instance, whose feeds count as failed calls. A deploy takes a key
  * from a node only once, and stops each instance only once.
  */
-import { BoundedMap } from '../../base/bounded-map.js'
-import type { NodeClock } from '../../index.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import type { NodeClock } from '../../index.ts'
 
 const REPEAT_MS = 300_000
 const REMEMBERED_MAX = 10_000

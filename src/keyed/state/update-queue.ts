@@ -1,5 +1,5 @@
 /** The unfinished updates of one key. Decides which updates share the next save, and which fail after a failed save. */
-import type { Update } from './update.js'
+import type { Update } from './update.ts'
 
 export class UpdateQueue<State> {
   #waiting: Update<State>[] = []

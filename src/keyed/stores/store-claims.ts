@@ -1,6 +1,6 @@
 /** Refuses a store that two services of one process use, because their equal keys would share one row. */
-import { invalidInput } from '../../base/errors.js'
-import type { KeyedStore } from './store.js'
+import { invalidInput } from '../../base/errors.ts'
+import type { KeyedStore } from './store.ts'
 
 /** The service that uses some rows. The stores of one table share one claim. */
 interface Claim {

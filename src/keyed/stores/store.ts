@@ -1,5 +1,5 @@
 /** The interface of a store. A store only moves text, because shoal writes and parses the JSON. */
-import { invalidInput } from '../../base/errors.js'
+import { invalidInput } from '../../base/errors.ts'
 
 export type Awaitable<Value> = Value | PromiseLike<Value>
 

@@ -2,9 +2,9 @@
  * Calls the user's admission hooks, which keep nodes out of the cluster. Only `true` admits a node. A hook that throws,
  * rejects or returns anything else refuses it. `pending.ts` limits how long a hook may take.
  */
-import { isThenable } from '../../base/promises.js'
-import type { MergeRequest, Question } from '../core/effects.js'
-import type { Member } from '../core/member.js'
+import { isThenable } from '../../base/promises.ts'
+import type { MergeRequest, Question } from '../core/effects.ts'
+import type { Member } from '../core/member.ts'
 
 /** `true` admits the node. `false` refuses it, and so does a string, which is the reason. */
 export type HookVerdict = boolean | string

@@ -3,10 +3,10 @@
  * joins until the user's hooks have decided, while the rest of the protocol keeps running. The pending questions are
  * limited in number and in time, and a timeout counts as a refusal. `hooks.ts` calls the hooks themselves.
  */
-import { formatHostPort } from '../../base/address.js'
-import { BoundedMap } from '../../base/bounded-map.js'
-import { equalBytes } from '../../base/bytes.js'
-import type { MergeRequest, Question } from '../core/effects.js'
+import { formatHostPort } from '../../base/address.ts'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { equalBytes } from '../../base/bytes.ts'
+import type { MergeRequest, Question } from '../core/effects.ts'
 import {
   createEntry,
   endpointOf,
@@ -15,12 +15,12 @@ import {
   isSameAddress,
   type MemberEntry,
   snapshotOf,
-} from '../core/member.js'
-import type { SwimOptions } from '../core/swim-contract.js'
-import type { Timer } from '../core/timers.js'
-import type { SwimContext } from '../state/context.js'
-import type { Alive } from '../wire/messages.js'
-import type { Refusal } from './hooks.js'
+} from '../core/member.ts'
+import type { SwimOptions } from '../core/swim-contract.ts'
+import type { Timer } from '../core/timers.ts'
+import type { SwimContext } from '../state/context.ts'
+import type { Alive } from '../wire/messages.ts'
+import type { Refusal } from './hooks.ts'
 
 type OnVerdict = (refusal: Refusal, now: number) => void
 

@@ -2,8 +2,8 @@
  * Remembers the addresses that this host has had, to recognise the members that run on it. After a laptop has lost or
  * changed its network, those members are still listed at an address that no longer exists.
  */
-import { BoundedMap } from '../../base/bounded-map.js'
-import { isLoopback } from './interfaces.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { isLoopback } from './interfaces.ts'
 
 /** The number of addresses that are remembered besides the current ones. */
 const FORMER_ADDRESSES_MAX = 256

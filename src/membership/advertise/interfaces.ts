@@ -4,12 +4,12 @@
  * would often be wrong, because many hosts also have local ones such as Docker's bridge.
  */
 import { networkInterfaces } from 'node:os'
-import { canonicalHost, ipToBytes } from '../../base/address.js'
-import { invalidOption, tryOrUndefined } from '../../base/errors.js'
-import { splitBy } from '../../base/group-by.js'
-import { builtinModule } from '../../base/platform.js'
-import { resolveAllowList } from '../net/allow-list.js'
-import { routeSourceAddress } from '../net/udp-transport.js'
+import { canonicalHost, ipToBytes } from '../../base/address.ts'
+import { invalidOption, tryOrUndefined } from '../../base/errors.ts'
+import { splitBy } from '../../base/group-by.ts'
+import { builtinModule } from '../../base/platform.ts'
+import { resolveAllowList } from '../net/allow-list.ts'
+import { routeSourceAddress } from '../net/udp-transport.ts'
 
 type Family = 'IPv4' | 'IPv6'
 

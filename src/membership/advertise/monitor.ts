@@ -1,9 +1,9 @@
 /** Checks the advertised address periodically, and decides when the node moves to another address of its host. */
-import { formatHostPort, type HostPort, tryParseHostPort } from '../../base/address.js'
-import type { Clock, Timer } from '../../base/clock.js'
-import type { Notice } from '../core/effects.js'
-import { HostHistory } from './host-history.js'
-import { isLoopback } from './interfaces.js'
+import { formatHostPort, type HostPort, tryParseHostPort } from '../../base/address.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Notice } from '../core/effects.ts'
+import { HostHistory } from './host-history.ts'
+import { isLoopback } from './interfaces.ts'
 
 interface AddressMonitorOptions {
   readonly clock: Clock

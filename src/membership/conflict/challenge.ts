@@ -2,11 +2,11 @@
  * Finds out whether a process at another address answers to this node's name. It pings the address directly over UDP
  * and TCP, and then through other members, in two rounds. `name-conflict.ts` decides who keeps the name.
  */
-import { endpointOf, isSameAddress, type WireAddress } from '../core/member.js'
-import { NEVER, type Timer } from '../core/timers.js'
-import { sendIndirectPings } from '../probe/probe.js'
-import type { SwimContext } from '../state/context.js'
-import type { Ping } from '../wire/messages.js'
+import { endpointOf, isSameAddress, type WireAddress } from '../core/member.ts'
+import { NEVER, type Timer } from '../core/timers.ts'
+import { sendIndirectPings } from '../probe/probe.ts'
+import type { SwimContext } from '../state/context.ts'
+import type { Ping } from '../wire/messages.ts'
 
 /** `echo` means that this node received its own ping, so the address leads back to this node. */
 type ChallengeResult = 'answered' | 'unanswered' | 'echo'

@@ -12,14 +12,14 @@
  *
  * `test/sim/membership/name-conflicts.test.ts` covers restarts and duplicates.
  */
-import { formatHostPort, type HostPort } from '../../base/address.js'
-import { endpointOf, isSameAddress } from '../core/member.js'
-import type { SwimContext } from '../state/context.js'
-import type { LocalNode } from '../state/local-node.js'
-import type { PushPuller } from '../sync/push-pull.js'
-import { type Alive, type Ping, type PushNodeState, WIRE_STATE } from '../wire/messages.js'
-import { bootIdOf } from '../wire/tags.js'
-import { Challenge } from './challenge.js'
+import { formatHostPort, type HostPort } from '../../base/address.ts'
+import { endpointOf, isSameAddress } from '../core/member.ts'
+import type { SwimContext } from '../state/context.ts'
+import type { LocalNode } from '../state/local-node.ts'
+import type { PushPuller } from '../sync/push-pull.ts'
+import { type Alive, type Ping, type PushNodeState, WIRE_STATE } from '../wire/messages.ts'
+import { bootIdOf } from '../wire/tags.ts'
+import { Challenge } from './challenge.ts'
 
 interface NameConflictParts {
   readonly local: LocalNode

@@ -4,7 +4,7 @@
  *
  * Sequence numbers are a counter and not a secret. Anyone who sees our packets can forge acks, unless encryption is on.
  */
-import type { HostPort } from '../../base/address.js'
+import type { HostPort } from '../../base/address.ts'
 
 interface AckHandler {
   onAck(now: number, from: HostPort): void

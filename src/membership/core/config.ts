@@ -5,8 +5,8 @@
  * The `local` profile keeps a `retransmitMult` of 4. With memberlist's value of 2, a small cluster transmits a
  * broadcast only twice and often loses it.
  */
-import { invalidOption } from '../../base/errors.js'
-import { checkNames } from '../../base/options.js'
+import { invalidOption } from '../../base/errors.ts'
+import { checkNames } from '../../base/options.ts'
 
 export type Profile = 'lan' | 'wan' | 'local' | 'debug'
 

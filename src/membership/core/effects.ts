@@ -2,8 +2,8 @@
  * The effects that the membership core returns. The driver collects them with `drain()` after each input and carries
  * them out.
  */
-import type { HostPort } from '../../base/address.js'
-import type { Member } from './member.js'
+import type { HostPort } from '../../base/address.ts'
+import type { Member } from './member.ts'
 
 export type MemberEventType = 'join' | 'suspect' | 'alive' | 'update' | 'leave' | 'dead' | 'reap' | 'conflict'
 

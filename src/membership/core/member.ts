@@ -3,10 +3,10 @@
  * that users see. Only `state/state.ts` changes the state of an entry.
  */
 
-import { formatHostPort, type HostPort, ipFromBytes, isSameEndpoint } from '../../base/address.js'
-import { equalBytes } from '../../base/bytes.js'
-import type { Alive } from '../wire/messages.js'
-import { decodeTags, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../wire/tags.js'
+import { formatHostPort, type HostPort, ipFromBytes, isSameEndpoint } from '../../base/address.ts'
+import { equalBytes } from '../../base/bytes.ts'
+import type { Alive } from '../wire/messages.ts'
+import { decodeTags, TAG_BOOT_ID, TAG_RPC_ADDRESS } from '../wire/tags.ts'
 
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
 

@@ -2,14 +2,14 @@
  * Builds everything that the core sends: it encodes messages into packets, piggybacks broadcasts on them, and starts
  * TCP exchanges. The results are queued as effects until the driver drains them.
  */
-import { formatHostPort, type HostPort } from '../../base/address.js'
-import { COMPOUND_HEADER_BYTES, COMPOUND_PART_BYTES, encodeCompound } from '../wire/compound.js'
-import { encodeMessage } from '../wire/encode.js'
-import type { PacketMessage, Ping, Source } from '../wire/messages.js'
-import type { SwimConfig } from './config.js'
-import type { Effect, MemberEventType, Notice } from './effects.js'
-import { endpointOf, type MemberEntry, type Self, snapshotOf } from './member.js'
-import type { ConnectOutcome, ExchangeResult } from './swim-contract.js'
+import { formatHostPort, type HostPort } from '../../base/address.ts'
+import { COMPOUND_HEADER_BYTES, COMPOUND_PART_BYTES, encodeCompound } from '../wire/compound.ts'
+import { encodeMessage } from '../wire/encode.ts'
+import type { PacketMessage, Ping, Source } from '../wire/messages.ts'
+import type { SwimConfig } from './config.ts'
+import type { Effect, MemberEventType, Notice } from './effects.ts'
+import { endpointOf, type MemberEntry, type Self, snapshotOf } from './member.ts'
+import type { ConnectOutcome, ExchangeResult } from './swim-contract.ts'
 
 export interface OutboundParts {
   readonly config: SwimConfig

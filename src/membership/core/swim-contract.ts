@@ -1,10 +1,10 @@
 /** The options, inputs and statistics of the membership core, which the driver, the tests and the simulator use. */
 
-import type { PayloadHandler } from '../../base/gossip-payload.js'
-import type { Random } from '../../base/random.js'
-import type { StreamMessage, WireDrop } from '../wire/messages.js'
-import type { SwimConfig } from './config.js'
-import type { Identity } from './member.js'
+import type { PayloadHandler } from '../../base/gossip-payload.ts'
+import type { Random } from '../../base/random.ts'
+import type { StreamMessage, WireDrop } from '../wire/messages.ts'
+import type { SwimConfig } from './config.ts'
+import type { Identity } from './member.ts'
 
 export interface SwimOptions {
   readonly config: SwimConfig

@@ -3,9 +3,9 @@
  * of times. Those with the fewest transmissions go first, and among them this node's own go before relayed ones. A new
  * broadcast replaces a queued one with the same key. When the queue is full, the most transmitted broadcast is dropped.
  */
-import type { Broadcast } from '../../base/gossip-payload.js'
-import { LinkedList, type ListNode } from '../../base/linked-list.js'
-import type { Pace } from '../state/extensions.js'
+import type { Broadcast } from '../../base/gossip-payload.ts'
+import { LinkedList, type ListNode } from '../../base/linked-list.ts'
+import type { Pace } from '../state/extensions.ts'
 
 export interface Update extends Broadcast {
   /** The update originates at this node, so no other member is sending it yet. It has priority over relayed updates. */

@@ -7,7 +7,7 @@
  * A token bucket limits the extra packets when there are many updates, and the regular gossip interval sends the rest.
  * `test/unit/membership/gossip/eager-push.test.ts` covers the schedule and the limit.
  */
-import { SOURCE_FANOUT } from '../core/scaling.js'
+import { SOURCE_FANOUT } from '../core/scaling.ts'
 
 const OFFSETS_MS = [0, 10, 20, 40, 80] as const
 const ROUNDS = OFFSETS_MS.length

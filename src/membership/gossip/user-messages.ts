@@ -3,13 +3,13 @@
  * service registry), and is relayed if it was new. In a Serf cluster, other messages go to `SerfGuest`. Everything else
  * is counted and dropped.
  */
-import { isShoalPayload, type PayloadHandler } from '../../base/gossip-payload.js'
-import { isLive, isShoalNode, type MemberEntry } from '../core/member.js'
-import { SerfGuest } from '../serf/serf-guest.js'
-import type { RelayedAnswer } from '../serf/serf-messages.js'
-import type { SwimContext } from '../state/context.js'
-import { encodeMessage } from '../wire/encode.js'
-import type { Gossip } from './gossip.js'
+import { isShoalPayload, type PayloadHandler } from '../../base/gossip-payload.ts'
+import { isLive, isShoalNode, type MemberEntry } from '../core/member.ts'
+import { SerfGuest } from '../serf/serf-guest.ts'
+import type { RelayedAnswer } from '../serf/serf-messages.ts'
+import type { SwimContext } from '../state/context.ts'
+import { encodeMessage } from '../wire/encode.ts'
+import type { Gossip } from './gossip.ts'
 
 interface UserMessagesParts {
   readonly payload: PayloadHandler | undefined

@@ -15,17 +15,17 @@
  * the seed that they all join. `test/sim/load-control/mass-start.test.ts` measures the convergence time and the
  * packets at several processor speeds.
  */
-import { TokenBucket } from '../../base/token-bucket.js'
-import { bootTimeOf, isKnown, type MemberEntry } from '../core/member.js'
-import { SOURCE_FANOUT } from '../core/scaling.js'
-import type { SwimContext } from '../state/context.js'
-import { type Load, type LoadMode, NO_LOAD_CONTROL, type Pace } from '../state/extensions.js'
-import type { State } from '../state/state.js'
-import type { PushPuller } from '../sync/push-pull.js'
-import { type PushNodeState, type PushPull, WIRE_STATE } from '../wire/messages.js'
-import { BulkSync } from './bulk-sync.js'
-import { Redirect } from './redirect.js'
-import { SlownessDetector } from './slowness.js'
+import { TokenBucket } from '../../base/token-bucket.ts'
+import { bootTimeOf, isKnown, type MemberEntry } from '../core/member.ts'
+import { SOURCE_FANOUT } from '../core/scaling.ts'
+import type { SwimContext } from '../state/context.ts'
+import { type Load, type LoadMode, NO_LOAD_CONTROL, type Pace } from '../state/extensions.ts'
+import type { State } from '../state/state.ts'
+import type { PushPuller } from '../sync/push-pull.ts'
+import { type PushNodeState, type PushPull, WIRE_STATE } from '../wire/messages.ts'
+import { BulkSync } from './bulk-sync.ts'
+import { Redirect } from './redirect.ts'
+import { SlownessDetector } from './slowness.ts'
 
 // Detecting a mass start
 

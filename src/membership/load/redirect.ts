@@ -8,11 +8,11 @@
  * to ask, if the request allows it (the `refer` flag on the wire). A join is redirected to random members, and a fetch
  * to members that have just received the full list. `test/unit/membership/sync/push-pull.test.ts` covers both cases.
  */
-import { TokenBucket } from '../../base/token-bucket.js'
-import { isShoalNode, type MemberEntry } from '../core/member.js'
-import type { SwimContext } from '../state/context.js'
-import { REDIRECT_TARGETS } from '../sync/push-pull.js'
-import type { PushPull } from '../wire/messages.js'
+import { TokenBucket } from '../../base/token-bucket.ts'
+import { isShoalNode, type MemberEntry } from '../core/member.ts'
+import type { SwimContext } from '../state/context.ts'
+import { REDIRECT_TARGETS } from '../sync/push-pull.ts'
+import type { PushPull } from '../wire/messages.ts'
 
 /** The rate of list entries that this node sends. A hundred lists of a hundred members take half a second to send. */
 const ENTRY_RATE = { perSecond: 10_000, burst: 10_000 }

@@ -1,6 +1,6 @@
 /** Implements the `allow` option, a list of the CIDR blocks from which gossip is accepted. */
 import { BlockList, isIP } from 'node:net'
-import { invalidOption } from '../../base/errors.js'
+import { invalidOption } from '../../base/errors.ts'
 
 /** Returns a predicate for addresses, or undefined if all are allowed. Throws INVALID_OPTION for an invalid block. */
 export function resolveAllowList(allow: readonly string[] | undefined): ((host: string) => boolean) | undefined {

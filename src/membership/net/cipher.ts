@@ -3,9 +3,9 @@
  * from the system's randomness, even if a node has a seeded `random`.
  */
 
-import { builtinModule } from '../../base/platform.js'
-import { ENCRYPTION_OVERHEAD_BYTES } from '../wire/encryption.js'
-import type { Keyring } from './keyring.js'
+import { builtinModule } from '../../base/platform.ts'
+import { ENCRYPTION_OVERHEAD_BYTES } from '../wire/encryption.ts'
+import type { Keyring } from './keyring.ts'
 
 /**
  * Peers with protocol version 1 send this padded format. We accept it but never send it. The version byte is not

@@ -2,14 +2,14 @@
  * Wraps outgoing messages in compression, encryption and the cluster label, and unwraps incoming ones. With a cipher,
  * plaintext is never sent or accepted. The SWIM core sees only plaintext, and the cipher is injected.
  */
-import { concatBytes, EMPTY_BYTES, utf8Encode } from '../../base/bytes.js'
-import { encodeCompressed } from '../wire/compress.js'
-import { encodeErrorReply } from '../wire/encode.js'
-import { ENCRYPTION_OVERHEAD_BYTES, EncryptedStreamReader, encryptedHeader, streamAad } from '../wire/encryption.js'
-import { assertLabel, type LabelResult, LabelStripper, labelHeader, stripLabel } from '../wire/label.js'
-import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.js'
-import { StreamDecoder, type StreamResult } from '../wire/stream.js'
-import type { GossipCipher } from './cipher.js'
+import { concatBytes, EMPTY_BYTES, utf8Encode } from '../../base/bytes.ts'
+import { encodeCompressed } from '../wire/compress.ts'
+import { encodeErrorReply } from '../wire/encode.ts'
+import { ENCRYPTION_OVERHEAD_BYTES, EncryptedStreamReader, encryptedHeader, streamAad } from '../wire/encryption.ts'
+import { assertLabel, type LabelResult, LabelStripper, labelHeader, stripLabel } from '../wire/label.ts'
+import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.ts'
+import { StreamDecoder, type StreamResult } from '../wire/stream.ts'
+import type { GossipCipher } from './cipher.ts'
 
 interface StreamReader {
   readonly push: (chunk: Uint8Array) => StreamResult

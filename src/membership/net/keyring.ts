@@ -2,9 +2,9 @@
  * The keys that encrypt gossip. The first key, the primary, encrypts; every key decrypts, so that keys can be replaced
  * in a running cluster. Never prints a key.
  */
-import { equalBytes } from '../../base/bytes.js'
-import { ShoalError } from '../../base/errors.js'
-import { runtimeName } from '../../base/platform.js'
+import { equalBytes } from '../../base/bytes.ts'
+import { ShoalError } from '../../base/errors.ts'
+import { runtimeName } from '../../base/platform.ts'
 
 /**
  * An encryption key of 16, 24 or 32 bytes, for AES-128, AES-192 or AES-256. Pass raw bytes, base64 (as `serf keygen`

@@ -3,21 +3,21 @@
  * failure is returned with a reason code, a message, and the outcome of the connection attempt.
  */
 import type { Socket } from 'node:net'
-import type { Clock } from '../../base/clock.js'
-import { codeOf } from '../../base/errors.js'
-import { isShoalPayload } from '../../base/gossip-payload.js'
-import type { Sockets } from '../../base/runtime.js'
-import { setStallAwareTimeout } from '../../base/stall.js'
-import type { Effect } from '../core/effects.js'
+import type { Clock } from '../../base/clock.ts'
+import { codeOf } from '../../base/errors.ts'
+import { isShoalPayload } from '../../base/gossip-payload.ts'
+import type { Sockets } from '../../base/runtime.ts'
+import { setStallAwareTimeout } from '../../base/stall.ts'
+import type { Effect } from '../core/effects.ts'
 import {
   type ConnectOutcome,
   type ExchangeFailureReason,
   type ExchangeResult,
   lateError,
   NO_ANSWER,
-} from '../core/swim-contract.js'
-import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.js'
-import { type Envelope, explainBadReply, isKeyMismatch } from './envelope.js'
+} from '../core/swim-contract.ts'
+import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.ts'
+import { type Envelope, explainBadReply, isKeyMismatch } from './envelope.ts'
 
 export type StreamExchange = Omit<Extract<Effect, { type: 'exchange' }>, 'type' | 'id' | 'isJoin'>
 

@@ -2,7 +2,7 @@
  * Limits incoming gossip streams: the total number, the number per address, and the bytes that they buffer together.
  * This class only does the accounting. The transport opens and closes the streams.
  */
-import { addCount } from '../../base/counters.js'
+import { addCount } from '../../base/counters.ts'
 
 interface SlotLimits {
   readonly streams: number

@@ -6,15 +6,15 @@
  * process exits: those of monitors, and for a few seconds those of nodes that have just joined.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { canonicalHost, type HostPort } from '../../base/address.js'
-import type { Clock } from '../../base/clock.js'
-import type { Sockets } from '../../base/runtime.js'
-import type { StaysFor } from '../core/effects.js'
-import type { ExchangeResult } from '../core/swim-contract.js'
-import type { StreamMessage, WireDrop } from '../wire/messages.js'
-import type { Envelope } from './envelope.js'
-import { CONNECT_TIMEOUT_MS, exchangeOver, joinOver, type StreamExchange } from './stream-exchange.js'
-import { StreamSlots } from './stream-slots.js'
+import { canonicalHost, type HostPort } from '../../base/address.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Sockets } from '../../base/runtime.ts'
+import type { StaysFor } from '../core/effects.ts'
+import type { ExchangeResult } from '../core/swim-contract.ts'
+import type { StreamMessage, WireDrop } from '../wire/messages.ts'
+import type { Envelope } from './envelope.ts'
+import { CONNECT_TIMEOUT_MS, exchangeOver, joinOver, type StreamExchange } from './stream-exchange.ts'
+import { StreamSlots } from './stream-slots.ts'
 
 interface StreamHandlers {
   /** A complete message arrived on stream `id`. Answer with `reply(id, …)`. */

@@ -1,9 +1,9 @@
 /** Sends and receives datagrams. A datagram that cannot be sent is counted and treated as lost. */
 import { createSocket, type Socket } from 'node:dgram'
 import { isIP, isIPv4 } from 'node:net'
-import type { HostPort } from '../../base/address.js'
-import { codeOf } from '../../base/errors.js'
-import type { DatagramSocket, Sockets } from '../../base/runtime.js'
+import type { HostPort } from '../../base/address.ts'
+import { codeOf } from '../../base/errors.ts'
+import type { DatagramSocket, Sockets } from '../../base/runtime.ts'
 
 const RECEIVE_BUFFER_WANTED = 2 * 1024 * 1024
 const RECEIVE_BUFFER_MIN = 256 * 1024

@@ -5,15 +5,15 @@
  * A ping names its reply address, which an attacker can choose. Broadcasts are therefore piggybacked only on acks to
  * validated members, and all other replies are subject to the amplification limit.
  */
-import { type HostPort, ipFromBytes, isSameEndpoint } from '../../base/address.js'
-import { EMPTY_BYTES } from '../../base/bytes.js'
-import { TokenBucket } from '../../base/token-bucket.js'
-import type { MemberEntry } from '../core/member.js'
-import { NEVER } from '../core/timers.js'
-import type { SwimContext } from '../state/context.js'
-import type { Reconnector } from '../sync/reconnect.js'
-import { encodeMessage } from '../wire/encode.js'
-import type { IndirectPing, Ping, Source } from '../wire/messages.js'
+import { type HostPort, ipFromBytes, isSameEndpoint } from '../../base/address.ts'
+import { EMPTY_BYTES } from '../../base/bytes.ts'
+import { TokenBucket } from '../../base/token-bucket.ts'
+import type { MemberEntry } from '../core/member.ts'
+import { NEVER } from '../core/timers.ts'
+import type { SwimContext } from '../state/context.ts'
+import type { Reconnector } from '../sync/reconnect.ts'
+import { encodeMessage } from '../wire/encode.ts'
+import type { IndirectPing, Ping, Source } from '../wire/messages.ts'
 
 /** The maximum number of indirect pings in flight. Further requests are dropped. */
 const RELAYS_MAX = 1_024

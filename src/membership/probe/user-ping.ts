@@ -3,10 +3,10 @@
  * of the same member, and a timeout makes the failure detector probe the member at once. A user's ping never changes a
  * member's state.
  */
-import { isLive, type MemberEntry, observeAck } from '../core/member.js'
-import type { SwimContext } from '../state/context.js'
-import type { PushPuller } from '../sync/push-pull.js'
-import type { Prober } from './probe.js'
+import { isLive, type MemberEntry, observeAck } from '../core/member.ts'
+import type { SwimContext } from '../state/context.ts'
+import type { PushPuller } from '../sync/push-pull.ts'
+import type { Prober } from './probe.ts'
 
 /** The maximum number of user pings in flight. Further pings are rejected. */
 export const PINGS_MAX = 1_024

@@ -5,9 +5,9 @@
  * because a separate cluster may have formed there. Unresponsive addresses must not block the queue, so the limit
  * doubles at a short interval while joins are waiting.
  */
-import { formatHostPort, type HostPort } from '../../base/address.js'
-import type { Clock, Timer } from '../../base/clock.js'
-import type { JoinFailure } from '../core/effects.js'
+import { formatHostPort, type HostPort } from '../../base/address.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { JoinFailure } from '../core/effects.ts'
 
 /** Receives the reason why a join failed, or undefined if the join succeeded. */
 export type JoinCallback = (failure: JoinFailure | undefined) => void

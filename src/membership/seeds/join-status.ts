@@ -5,9 +5,9 @@
  * seconds, or for `readyAloneAfter`, the node counts as the first member of a new cluster. The status never reverts, so
  * that neither a partition nor later nodes with other keys can take a running node out of service.
  */
-import { formatHostPort, type HostPort } from '../../base/address.js'
-import type { JoinResult } from '../core/effects.js'
-import { explainResults, isFailure } from './seed.js'
+import { formatHostPort, type HostPort } from '../../base/address.ts'
+import type { JoinResult } from '../core/effects.ts'
+import { explainResults, isFailure } from './seed.ts'
 
 interface Refusal extends JoinResult {
   readonly at: number

@@ -2,11 +2,11 @@
 import type { IncomingMessage } from 'node:http'
 import { isIPv6 } from 'node:net'
 import type { PeerCertificate } from 'node:tls'
-import type { HostPort } from '../../base/address.js'
-import { type Clock, timerSetter } from '../../base/clock.js'
-import { builtinModule } from '../../base/platform.js'
-import { waitUnlessAborted } from '../../base/promises.js'
-import { toTrustAnchor } from '../../base/trust-anchor.js'
+import type { HostPort } from '../../base/address.ts'
+import { type Clock, timerSetter } from '../../base/clock.ts'
+import { builtinModule } from '../../base/platform.ts'
+import { waitUnlessAborted } from '../../base/promises.ts'
+import { toTrustAnchor } from '../../base/trust-anchor.ts'
 
 export interface ApiAccess {
   readonly server: HostPort

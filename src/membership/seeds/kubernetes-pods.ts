@@ -5,11 +5,11 @@
 
 import { isIP } from 'node:net'
 import { join } from 'node:path'
-import { formatHostPort } from '../../base/address.js'
-import { messageOf } from '../../base/names.js'
-import { builtinModule } from '../../base/platform.js'
-import type { ApiAccess, ApiGet, ApiResponse } from './kubernetes-client.js'
-import type { PodQuery } from './kubernetes-seed.js'
+import { formatHostPort } from '../../base/address.ts'
+import { messageOf } from '../../base/names.ts'
+import { builtinModule } from '../../base/platform.ts'
+import type { ApiAccess, ApiGet, ApiResponse } from './kubernetes-client.ts'
+import type { PodQuery } from './kubernetes-seed.ts'
 
 interface Access extends ApiAccess {
   readonly namespace: string

@@ -1,8 +1,8 @@
 /**
  * Orders seeds from least to most recently tried, so that in a long list every seed is tried before any is tried twice.
  */
-import { BoundedMap } from '../../base/bounded-map.js'
-import { type Random, shuffle } from '../../base/random.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { type Random, shuffle } from '../../base/random.ts'
 
 /** Beyond this many keys, the least recently tried one is forgotten. */
 const REMEMBERED_MAX = 16_384

@@ -1,6 +1,6 @@
 /** Resolves host names and SRV records for seeds. */
 import dns from 'node:dns'
-import { builtinModule } from '../../base/platform.js'
+import { builtinModule } from '../../base/platform.ts'
 
 /** A target of an SRV record. */
 export interface SrvTarget {

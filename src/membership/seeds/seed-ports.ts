@@ -2,9 +2,9 @@
  * Decides on which ports a seed is tried when port ranges are in use. Workers that share a range move between its ports
  * as they are replaced, so no single port of the range is certain to have a node.
  */
-import { formatHostPort, type HostPort } from '../../base/address.js'
-import { addressesIn, formatRange, type HostPortRange } from '../../base/port-range.js'
-import type { Seeds } from './seed.js'
+import { formatHostPort, type HostPort } from '../../base/address.ts'
+import { addressesIn, formatRange, type HostPortRange } from '../../base/port-range.ts'
+import type { Seeds } from './seed.ts'
 
 /**
  * Workers take the lowest free port, so low ports are tried first. They are tried in groups, because a reload can leave

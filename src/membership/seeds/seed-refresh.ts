@@ -7,8 +7,8 @@
  *   reveals. A few members then ask in each round, however large the cluster is.
  * - Otherwise a node asks once per interval.
  */
-import type { Random } from '../../base/random.js'
-import type { MemberEventType } from '../core/effects.js'
+import type { Random } from '../../base/random.ts'
+import type { MemberEventType } from '../core/effects.ts'
 
 export const SEED_INTERVAL_MS = 60_000
 /** The interval is longer by up to this share, so that nodes that started together do not keep asking together. */

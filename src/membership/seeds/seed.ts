@@ -1,12 +1,12 @@
 /** Parses and validates seeds, and keeps and explains the results of joins. Name resolution is in `seed-lookup.ts`. */
 
-import { addressProblem, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.js'
-import { invalidOption } from '../../base/errors.js'
-import { clip } from '../../base/names.js'
-import { splitPortRange } from '../../base/port-range.js'
-import type { JoinResult } from '../core/effects.js'
-import { JOIN_TIMEOUT_MS } from '../core/swim-contract.js'
-import { KUBERNETES_PREFIX, type PodQuery, parseKubernetesSeed } from './kubernetes-seed.js'
+import { addressProblem, type HostPort, hostProblem, tryParseHostPort } from '../../base/address.ts'
+import { invalidOption } from '../../base/errors.ts'
+import { clip } from '../../base/names.ts'
+import { splitPortRange } from '../../base/port-range.ts'
+import type { JoinResult } from '../core/effects.ts'
+import { JOIN_TIMEOUT_MS } from '../core/swim-contract.ts'
+import { KUBERNETES_PREFIX, type PodQuery, parseKubernetesSeed } from './kubernetes-seed.ts'
 
 /**
  * Returns seed addresses. It is called on every join attempt while the node is alone, and once per `seedInterval` while

@@ -5,14 +5,14 @@
  * An empty list is never written. A node that loses all other members keeps their last addresses, because that is when
  * it needs them most after a restart.
  */
-import type { HostPort } from '../../base/address.js'
-import type { Clock, Timer } from '../../base/clock.js'
-import { ShoalError } from '../../base/errors.js'
-import { within } from '../../base/promises.js'
-import type { Notice } from '../core/effects.js'
-import type { Member } from '../core/member.js'
-import { encodeSnapshot, membersToKeep, parseSnapshot, SNAPSHOT_BYTES_MAX } from './snapshot.js'
-import { SnapshotFile } from './snapshot-file.js'
+import type { HostPort } from '../../base/address.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { ShoalError } from '../../base/errors.ts'
+import { within } from '../../base/promises.ts'
+import type { Notice } from '../core/effects.ts'
+import type { Member } from '../core/member.ts'
+import { encodeSnapshot, membersToKeep, parseSnapshot, SNAPSHOT_BYTES_MAX } from './snapshot.ts'
+import { SnapshotFile } from './snapshot-file.ts'
 
 interface SnapshotSource {
   readonly members: () => readonly Member[]

@@ -2,10 +2,10 @@
  * The format of the snapshot file, which holds the cluster name and the names and addresses of the live members. The
  * parser accepts a limited number of IP addresses and no host names. File access is in `snapshot-file.ts`.
  */
-import { type HostPort, ipToBytes, tryParseHostPort } from '../../base/address.js'
-import { utf8Encode } from '../../base/bytes.js'
-import { tryOrUndefined } from '../../base/errors.js'
-import { isLive, type Member } from '../core/member.js'
+import { type HostPort, ipToBytes, tryParseHostPort } from '../../base/address.ts'
+import { utf8Encode } from '../../base/bytes.ts'
+import { tryOrUndefined } from '../../base/errors.ts'
+import { isLive, type Member } from '../core/member.ts'
 
 interface SnapshotMember {
   readonly name: string

@@ -5,7 +5,7 @@
  * responses.
  */
 
-import type { WireDrop } from '../wire/messages.js'
+import type { WireDrop } from '../wire/messages.ts'
 import {
   encodeSerfIntent,
   LAMPORT_TIME_MAX,
@@ -14,8 +14,8 @@ import {
   tryDecodeRelayedAnswer,
   tryDecodeSerfIntent,
   tryDecodeSerfState,
-} from './serf-messages.js'
-import { SerfRelay } from './serf-relay.js'
+} from './serf-messages.ts'
+import { SerfRelay } from './serf-relay.ts'
 
 interface SerfGuestOptions {
   readonly name: string

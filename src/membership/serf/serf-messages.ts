@@ -3,11 +3,11 @@
  * parts of an agent's push/pull state that hold its Lamport time and the status of one member.
  */
 
-import { type HostPort, ipFromBytes } from '../../base/address.js'
-import { NAME_BYTES_MAX } from '../../base/names.js'
-import type { WireDrop } from '../wire/messages.js'
-import { MsgpackReader, structSchema } from '../wire/msgpack-reader.js'
-import { MsgpackWriter } from '../wire/msgpack-writer.js'
+import { type HostPort, ipFromBytes } from '../../base/address.ts'
+import { NAME_BYTES_MAX } from '../../base/names.ts'
+import type { WireDrop } from '../wire/messages.ts'
+import { MsgpackReader, structSchema } from '../wire/msgpack-reader.ts'
+import { MsgpackWriter } from '../wire/msgpack-writer.ts'
 
 /** First byte of a user message or user state. */
 const SERF_TYPE = { leave: 0, join: 1, pushPull: 2, queryResponse: 5, relay: 9 } as const

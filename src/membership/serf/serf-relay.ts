@@ -4,10 +4,10 @@
  * Only the syntax of a message is checked.
  */
 
-import { BoundedMap } from '../../base/bounded-map.js'
-import { builtinModule } from '../../base/platform.js'
-import { MsgpackReader, structSchema } from '../wire/msgpack-reader.js'
-import { U32_MAX } from '../wire/records.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { builtinModule } from '../../base/platform.ts'
+import { MsgpackReader, structSchema } from '../wire/msgpack-reader.ts'
+import { U32_MAX } from '../wire/records.ts'
 
 /** The types that Serf broadcasts: leave, join, user event and query. Query responses go directly to one node. */
 const BROADCAST_TYPES: ReadonlySet<number> = new Set([0, 1, 3, 4])

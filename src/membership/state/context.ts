@@ -1,16 +1,16 @@
 /** The data and services that all components of the membership core share. */
-import type { Random } from '../../base/random.js'
-import { AckHandlers } from '../core/ack-handlers.js'
-import { AmplificationLimit } from '../core/amplification-limit.js'
-import type { SwimConfig } from '../core/config.js'
-import type { MemberEntry, Self } from '../core/member.js'
-import { Outbound, type OutboundParts } from '../core/outbound.js'
-import type { DropReason, SwimOptions } from '../core/swim-contract.js'
-import { Timers } from '../core/timers.js'
-import type { Alive, Dead, Suspect } from '../wire/messages.js'
-import { Awareness } from './awareness.js'
-import { type Evidence, type FailureVerifier, type Load, NO_LOAD_CONTROL, NO_VERIFIER } from './extensions.js'
-import { MemberTable } from './member-table.js'
+import type { Random } from '../../base/random.ts'
+import { AckHandlers } from '../core/ack-handlers.ts'
+import { AmplificationLimit } from '../core/amplification-limit.ts'
+import type { SwimConfig } from '../core/config.ts'
+import type { MemberEntry, Self } from '../core/member.ts'
+import { Outbound, type OutboundParts } from '../core/outbound.ts'
+import type { DropReason, SwimOptions } from '../core/swim-contract.ts'
+import { Timers } from '../core/timers.ts'
+import type { Alive, Dead, Suspect } from '../wire/messages.ts'
+import { Awareness } from './awareness.ts'
+import { type Evidence, type FailureVerifier, type Load, NO_LOAD_CONTROL, NO_VERIFIER } from './extensions.ts'
+import { MemberTable } from './member-table.ts'
 
 /**
  * An internal event. A component queues it in `changes`, and `swim.ts` dispatches it before the current input ends. The

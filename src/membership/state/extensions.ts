@@ -2,8 +2,8 @@
  * The two interfaces through which shoal extends SWIM. The folders `state`, `probe`, `gossip` and `sync` know the
  * extensions only through this file. Each interface has a default that behaves like memberlist.
  */
-import type { MemberEntry } from '../core/member.js'
-import type { PushNodeState, PushPull } from '../wire/messages.js'
+import type { MemberEntry } from '../core/member.ts'
+import type { PushNodeState, PushPull } from '../wire/messages.ts'
 
 /** A reason to believe that a member has failed. */
 export type Evidence =

@@ -3,12 +3,12 @@
  * 4.2), and broadcasts the leave. `conflict/name-conflict.ts` decides what happens when another address uses the same
  * name.
  */
-import { formatHostPort } from '../../base/address.js'
-import { equalBytes } from '../../base/bytes.js'
-import { changesTags, createEntry, endpointOf, isSameAddress, type MemberEntry } from '../core/member.js'
-import type { Alive, Dead } from '../wire/messages.js'
-import type { SwimContext } from './context.js'
-import { INCARNATION_MAX } from './precedence.js'
+import { formatHostPort } from '../../base/address.ts'
+import { equalBytes } from '../../base/bytes.ts'
+import { changesTags, createEntry, endpointOf, isSameAddress, type MemberEntry } from '../core/member.ts'
+import type { Alive, Dead } from '../wire/messages.ts'
+import type { SwimContext } from './context.ts'
+import { INCARNATION_MAX } from './precedence.ts'
 
 /** The operations of `state.ts` that are applied to this node's own entry. */
 interface EntryTransitions {

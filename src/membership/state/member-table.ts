@@ -2,9 +2,9 @@
  * The bounded member table. It holds the members by name, and in a shuffled list from which each member is probed once
  * per round (SWIM 4.3). It does not decide the state of a member, or which member is evicted when the table is full.
  */
-import { type HostPort, isSameEndpoint } from '../../base/address.js'
-import { type Random, randomInt, shuffle } from '../../base/random.js'
-import { isLive, type MemberEntry } from '../core/member.js'
+import { type HostPort, isSameEndpoint } from '../../base/address.ts'
+import { type Random, randomInt, shuffle } from '../../base/random.ts'
+import { isLive, type MemberEntry } from '../core/member.ts'
 
 /** How long the departure of a member counts as recent. */
 export const RECENT_DEPARTURE_MS = 600_000

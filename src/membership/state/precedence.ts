@@ -2,7 +2,7 @@
  * Decides whether an update about a member overrides the known state (SWIM 4.2; memberlist's aliveNode, suspectNode and
  * deadNode). Updates about this node follow the rules in `local-node.ts` instead.
  */
-import type { MemberState } from '../core/member.js'
+import type { MemberState } from '../core/member.ts'
 
 /**
  * Updates above this incarnation are dropped, because the member could not refute them. Boot times reach it in 2097.

@@ -11,9 +11,9 @@
  * declared dead when the suspicion times out. A shoal node is handed to `verify/verifier.ts` at both of these points,
  * and the verifier then calls `declareSuspect` and `declareDead`.
  */
-import { type HostPort, isSameEndpoint } from '../../base/address.js'
-import { equalBytes } from '../../base/bytes.js'
-import { TokenBucket } from '../../base/token-bucket.js'
+import { type HostPort, isSameEndpoint } from '../../base/address.ts'
+import { equalBytes } from '../../base/bytes.ts'
+import { TokenBucket } from '../../base/token-bucket.ts'
 import {
   adoptIdentity,
   aliveOf,
@@ -27,15 +27,15 @@ import {
   type MemberEntry,
   type MemberState,
   unvalidatedBudget,
-} from '../core/member.js'
-import { encodeMessage } from '../wire/encode.js'
-import { type Alive, type Dead, type PushNodeState, type Suspect, WIRE_STATE } from '../wire/messages.js'
-import { bootIdOf } from '../wire/tags.js'
-import type { SwimContext } from './context.js'
-import { LocalNode } from './local-node.js'
-import { INCARNATION_MAX, mayMove, supersedes } from './precedence.js'
-import { Suspicion, Suspicions, suspicionLimits } from './suspicion.js'
-import { Retention } from './tombstones.js'
+} from '../core/member.ts'
+import { encodeMessage } from '../wire/encode.ts'
+import { type Alive, type Dead, type PushNodeState, type Suspect, WIRE_STATE } from '../wire/messages.ts'
+import { bootIdOf } from '../wire/tags.ts'
+import type { SwimContext } from './context.ts'
+import { LocalNode } from './local-node.ts'
+import { INCARNATION_MAX, mayMove, supersedes } from './precedence.ts'
+import { Suspicion, Suspicions, suspicionLimits } from './suspicion.ts'
+import { Retention } from './tombstones.ts'
 
 /** Decides whether an `alive` message may be applied now (memberlist's AliveDelegate). */
 interface AliveFilter {

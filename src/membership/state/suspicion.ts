@@ -3,9 +3,9 @@
  * independent confirmation shortens it logarithmically towards the minimum. Unlike memberlist, shoal also warns the
  * suspect directly before the timeout, so that a lost refutation does not lead to a false death.
  */
-import type { MemberEntry } from '../core/member.js'
-import { suspicionTimeoutMs } from '../core/scaling.js'
-import type { Timer, Timers } from '../core/timers.js'
+import type { MemberEntry } from '../core/member.ts'
+import { suspicionTimeoutMs } from '../core/scaling.ts'
+import type { Timer, Timers } from '../core/timers.ts'
 
 interface SuspicionLimits {
   /**

@@ -5,10 +5,10 @@
  * message cannot resurrect the member. Tombstones are never sent to other nodes, or a removed name would circulate
  * forever.
  */
-import { BoundedMap } from '../../base/bounded-map.js'
-import { createEntry, isLive, type MemberEntry } from '../core/member.js'
-import type { Alive } from '../wire/messages.js'
-import type { SwimContext } from './context.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import { createEntry, isLive, type MemberEntry } from '../core/member.ts'
+import type { Alive } from '../wire/messages.ts'
+import type { SwimContext } from './context.ts'
 
 interface Added {
   readonly entry: MemberEntry

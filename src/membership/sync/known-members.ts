@@ -5,9 +5,9 @@
  * A member is identified by a 32-bit hash of its name and incarnation. After a collision, the member is missing until
  * gossip or the periodic push/pull brings it.
  */
-import { fnv1a } from '../../base/fnv.js'
-import type { MemberTable } from '../state/member-table.js'
-import { KNOWN_BYTES_MAX, type PushNodeState, WIRE_STATE } from '../wire/messages.js'
+import { fnv1a } from '../../base/fnv.ts'
+import type { MemberTable } from '../state/member-table.ts'
+import { KNOWN_BYTES_MAX, type PushNodeState, WIRE_STATE } from '../wire/messages.ts'
 
 const HASH_BYTES = 4
 

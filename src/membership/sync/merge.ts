@@ -4,11 +4,11 @@
  *
  * Members that departed long ago are listed only for a peer that may have missed the departure.
  */
-import { unreachable } from '../../base/errors.js'
-import { createEntry, type Member, type MemberEntry, type MemberState, snapshotOf } from '../core/member.js'
-import type { MemberTable } from '../state/member-table.js'
-import type { State } from '../state/state.js'
-import { type PushNodeState, type PushPull, WIRE_STATE, type WireState } from '../wire/messages.js'
+import { unreachable } from '../../base/errors.ts'
+import { createEntry, type Member, type MemberEntry, type MemberState, snapshotOf } from '../core/member.ts'
+import type { MemberTable } from '../state/member-table.ts'
+import type { State } from '../state/state.ts'
+import { type PushNodeState, type PushPull, WIRE_STATE, type WireState } from '../wire/messages.ts'
 
 /** `self` is the name of this node, which is recorded as the accuser of the suspects. */
 export function mergeList(nodes: readonly PushNodeState[], state: State, self: string, now: number): void {

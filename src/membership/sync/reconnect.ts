@@ -10,14 +10,14 @@
  *
  * `test/unit/membership/sync/reconnect.test.ts` and `departed-members.test.ts` cover the rates and limits.
  */
-import { formatHostPort, type HostPort, isSameEndpoint } from '../../base/address.js'
-import { BoundedMap } from '../../base/bounded-map.js'
-import type { MemberEntry } from '../core/member.js'
-import { NEVER, type Timer } from '../core/timers.js'
-import type { SwimContext } from '../state/context.js'
-import { RECENT_DEPARTURE_MS } from '../state/member-table.js'
-import type { State } from '../state/state.js'
-import type { PushPuller } from './push-pull.js'
+import { formatHostPort, type HostPort, isSameEndpoint } from '../../base/address.ts'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import type { MemberEntry } from '../core/member.ts'
+import { NEVER, type Timer } from '../core/timers.ts'
+import type { SwimContext } from '../state/context.ts'
+import { RECENT_DEPARTURE_MS } from '../state/member-table.ts'
+import type { State } from '../state/state.ts'
+import type { PushPuller } from './push-pull.ts'
 
 /** An address that is pinged because a node may appear there. */
 interface Target {

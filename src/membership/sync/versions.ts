@@ -2,8 +2,8 @@
  * memberlist's protocol version check (verifyProtocol), which runs before a member list is merged. A memberlist peer
  * replies to a join before it checks versions, so the joining node must detect and report a conflict by itself.
  */
-import type { MemberEntry } from '../core/member.js'
-import { type PushNodeState, WIRE_STATE } from '../wire/messages.js'
+import type { MemberEntry } from '../core/member.ts'
+import { type PushNodeState, WIRE_STATE } from '../wire/messages.ts'
 
 export interface Versioned {
   readonly name: string

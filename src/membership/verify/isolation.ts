@@ -9,9 +9,9 @@
  *
  * `test/sim/failure-detection/isolation.test.ts` compares the number of false deaths with and without this rule.
  */
-import type { HostPort } from '../../base/address.js'
-import type { MemberTable } from '../state/member-table.js'
-import type { Suspicions } from '../state/suspicion.js'
+import type { HostPort } from '../../base/address.ts'
+import type { MemberTable } from '../state/member-table.ts'
+import type { Suspicions } from '../state/suspicion.ts'
 
 /** One failed probe is not enough, because the member may be dead and the nacks of the relays may be lost. */
 const UNANSWERED_MEMBERS = 2

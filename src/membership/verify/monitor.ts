@@ -11,15 +11,15 @@
  * The connection is a TCP ping that both sides leave open. A peer without this feature closes it after the ack.
  * `test/sim/failure-detection/verification.test.ts` measures the detection time.
  */
-import type { HostPort } from '../../base/address.js'
-import { type MemberEntry, observeAck, validateAddress } from '../core/member.js'
-import { NEVER, type Timer } from '../core/timers.js'
-import type { Prober } from '../probe/probe.js'
-import type { SwimContext } from '../state/context.js'
-import type { State } from '../state/state.js'
-import { encodeMessage } from '../wire/encode.js'
-import { MONITORED_COUNT, predecessorsOf } from './ring.js'
-import { hasJustStarted, type Verifier } from './verifier.js'
+import type { HostPort } from '../../base/address.ts'
+import { type MemberEntry, observeAck, validateAddress } from '../core/member.ts'
+import { NEVER, type Timer } from '../core/timers.ts'
+import type { Prober } from '../probe/probe.ts'
+import type { SwimContext } from '../state/context.ts'
+import type { State } from '../state/state.ts'
+import { encodeMessage } from '../wire/encode.ts'
+import { MONITORED_COUNT, predecessorsOf } from './ring.ts'
+import { hasJustStarted, type Verifier } from './verifier.ts'
 
 /** An event of a monitor connection: its ping was answered, it could not be established, or it has closed. */
 export type MonitorEvent = 'open' | 'failed' | 'ended'

@@ -1,5 +1,5 @@
 /** The ring on which the hashes of their names place all shoal nodes. It decides which nodes check which members. */
-import { isLive, isShoalNode, type MemberEntry } from '../core/member.js'
+import { isLive, isShoalNode, type MemberEntry } from '../core/member.ts'
 
 /** The number of members that each node monitors, and by which each node is monitored. */
 export const MONITORED_COUNT = 3

@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes compound messages, which put several messages into one packet: `07 | count | lengths | bodies`.
  */
-import { MESSAGE_TYPE } from './messages.js'
+import { MESSAGE_TYPE } from './messages.ts'
 
 /** Type byte and count. */
 export const COMPOUND_HEADER_BYTES = 2

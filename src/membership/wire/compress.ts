@@ -1,9 +1,9 @@
 /** Encodes and decodes memberlist's wrapper for compressed messages. LZW is its only algorithm. */
-import { lzwDecode, lzwEncode } from './lzw.js'
-import { MESSAGE_TYPE, type WireDrop } from './messages.js'
-import { type MsgpackReader, structSchema } from './msgpack-reader.js'
-import { MsgpackWriter } from './msgpack-writer.js'
-import { U32_MAX } from './records.js'
+import { lzwDecode, lzwEncode } from './lzw.ts'
+import { MESSAGE_TYPE, type WireDrop } from './messages.ts'
+import { type MsgpackReader, structSchema } from './msgpack-reader.ts'
+import { MsgpackWriter } from './msgpack-writer.ts'
+import { U32_MAX } from './records.ts'
 
 const COMPRESS = structSchema('Algo', 'Buf')
 const LZW = 0

@@ -1,5 +1,5 @@
 /** Verifies the checksum with which memberlist may start a packet. It is the CRC-32 (IEEE) of all bytes after it. */
-import { builtinModule } from '../../base/platform.js'
+import { builtinModule } from '../../base/platform.ts'
 
 /** Type byte and checksum. */
 export const CRC_HEADER_BYTES = 5

@@ -2,13 +2,13 @@
  * Decodes a packet after its label and encryption have been removed. Never throws: returns all messages that can be
  * read, and one reason for each part that cannot. The size of the packet and of its decompressed parts limits the work.
  */
-import { decodeCompound } from './compound.js'
-import { inflate, readCompressed } from './compress.js'
-import { CRC_HEADER_BYTES, isCrcValid } from './crc.js'
-import { internBytes } from './intern.js'
-import { type DecodedPacket, MESSAGE_TYPE, type PacketMessage, type WireDrop } from './messages.js'
-import { MsgpackReader } from './msgpack-reader.js'
-import { readAck, readAlive, readIndirectPing, readNack, readPing, readSuspectOrDead } from './records.js'
+import { decodeCompound } from './compound.ts'
+import { inflate, readCompressed } from './compress.ts'
+import { CRC_HEADER_BYTES, isCrcValid } from './crc.ts'
+import { internBytes } from './intern.ts'
+import { type DecodedPacket, MESSAGE_TYPE, type PacketMessage, type WireDrop } from './messages.ts'
+import { MsgpackReader } from './msgpack-reader.ts'
+import { readAck, readAlive, readIndirectPing, readNack, readPing, readSuspectOrDead } from './records.ts'
 
 /** The maximum nesting of compound and compressed messages. Peers use one level of each. */
 export const NESTING_MAX = 4

@@ -2,10 +2,10 @@
  * The framing of encrypted streams: `0a | length u32 | envelope`. The five header bytes are authenticated too. The
  * reader collects one envelope from its chunks and decodes the message inside. The caller supplies the decryption.
  */
-import { concatBytes } from '../../base/bytes.js'
-import { MESSAGE_TYPE } from './messages.js'
-import { ReceiveBuffer } from './receive-buffer.js'
-import type { StreamResult } from './stream.js'
+import { concatBytes } from '../../base/bytes.ts'
+import { MESSAGE_TYPE } from './messages.ts'
+import { ReceiveBuffer } from './receive-buffer.ts'
+import type { StreamResult } from './stream.ts'
 
 /** Bytes that an envelope adds to its plaintext: version, nonce and tag. */
 export const ENCRYPTION_OVERHEAD_BYTES = 29

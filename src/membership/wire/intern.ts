@@ -2,8 +2,8 @@
  * Copies received bytes and text out of the network buffer, and interns short values. Addresses, versions, metadata and
  * names repeat in every message and member list, so sharing one copy makes a large list several times faster to read.
  */
-import { ByteCache } from '../../base/byte-cache.js'
-import { EMPTY_BYTES } from '../../base/bytes.js'
+import { ByteCache } from '../../base/byte-cache.ts'
+import { EMPTY_BYTES } from '../../base/bytes.ts'
 
 /** Longer byte fields and texts hardly ever repeat. */
 const SHARED_BYTES_MAX = 96

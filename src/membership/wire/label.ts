@@ -2,9 +2,9 @@
  * Adds and checks the cluster label, `f4 | length | text`, which starts every packet and every request on a stream.
  * Data with another label belongs to another cluster.
  */
-import { concatBytes, EMPTY_BYTES, equalBytes, tryUtf8Decode, utf8Encode } from '../../base/bytes.js'
-import { ShoalError } from '../../base/errors.js'
-import { MESSAGE_TYPE, type WireDrop } from './messages.js'
+import { concatBytes, EMPTY_BYTES, equalBytes, tryUtf8Decode, utf8Encode } from '../../base/bytes.ts'
+import { ShoalError } from '../../base/errors.ts'
+import { MESSAGE_TYPE, type WireDrop } from './messages.ts'
 
 const LABEL_BYTES_MAX = 255
 const HEADER_BYTES = 2

@@ -2,7 +2,7 @@
  * Writes MessagePack as old Go peers do: text and bytes in the "raw" format from before str8 and bin, empty bytes as
  * nil, and integers in their shortest unsigned form.
  */
-import { utf8Encode } from '../../base/bytes.js'
+import { utf8Encode } from '../../base/bytes.ts'
 
 const NIL = 0xc0
 const BUFFER_BYTES = 8_192

@@ -1,5 +1,5 @@
 /** Buffers the unread bytes of a stream. It grows only with the bytes that arrive, never with an announced length. */
-import { EMPTY_BYTES } from '../../base/bytes.js'
+import { EMPTY_BYTES } from '../../base/bytes.ts'
 
 export class ReceiveBuffer {
   #bytes: Uint8Array = EMPTY_BYTES

@@ -2,11 +2,11 @@
  * Encodes a member's tags into its meta as Serf does, so that Serf agents and shoal nodes see each other's tags: `ff`,
  * then a MessagePack map of text to text.
  */
-import { ByteCache } from '../../base/byte-cache.js'
-import { tryUtf8Decode } from '../../base/bytes.js'
-import { ShoalError } from '../../base/errors.js'
-import { MsgpackReader } from './msgpack-reader.js'
-import { MsgpackWriter } from './msgpack-writer.js'
+import { ByteCache } from '../../base/byte-cache.ts'
+import { tryUtf8Decode } from '../../base/bytes.ts'
+import { ShoalError } from '../../base/errors.ts'
+import { MsgpackReader } from './msgpack-reader.ts'
+import { MsgpackWriter } from './msgpack-writer.ts'
 
 /** The tag by which shoal nodes recognise each other. It changes with every start. */
 export const TAG_BOOT_ID = '_b'

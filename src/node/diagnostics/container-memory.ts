@@ -2,8 +2,8 @@
  * Detects that the process is near the memory limit of its container. The limits for events follow from the heap limit,
  * and V8 allows a heap that is larger than a small container.
  */
-import { hardLimitBytes } from './cgroup-limit.js'
-import { containerLimitBytes, privateBytes, readSystemFile } from './process-usage.js'
+import { hardLimitBytes } from './cgroup-limit.ts'
+import { containerLimitBytes, privateBytes, readSystemFile } from './process-usage.ts'
 
 const MIB = 2 ** 20
 /** The memory that must stay free for socket buffers and garbage, as a fraction of the container and in bytes. */

@@ -6,18 +6,18 @@
  *
  * Method names and result fields are part of the wire protocol.
  */
-import type { Clock } from '../../base/clock.js'
-import type { Emitter } from '../../base/emitter.js'
-import { invalidArgument } from '../../base/errors.js'
-import { describe, isBuiltIn } from '../../base/names.js'
-import type { KeyringControl, MemberState, Membership } from '../../membership/index.js'
-import type { ServiceStatus } from '../../registry/index.js'
-import { currentCall, type Rpc } from '../../rpc/index.js'
-import type { ProvidedServices } from '../services/provided-services.js'
-import type { DrainHooks } from '../shutdown/drain-hooks.js'
-import { type FaultBatch, FaultLog } from './fault-log.js'
-import type { NodeInspection } from './inspection.js'
-import { fingerprintOf, tryUnwrapKey } from './key-transfer.js'
+import type { Clock } from '../../base/clock.ts'
+import type { Emitter } from '../../base/emitter.ts'
+import { invalidArgument } from '../../base/errors.ts'
+import { describe, isBuiltIn } from '../../base/names.ts'
+import type { KeyringControl, MemberState, Membership } from '../../membership/index.ts'
+import type { ServiceStatus } from '../../registry/index.ts'
+import { currentCall, type Rpc } from '../../rpc/index.ts'
+import type { ProvidedServices } from '../services/provided-services.ts'
+import type { DrainHooks } from '../shutdown/drain-hooks.ts'
+import { type FaultBatch, FaultLog } from './fault-log.ts'
+import type { NodeInspection } from './inspection.ts'
+import { fingerprintOf, tryUnwrapKey } from './key-transfer.ts'
 
 interface ControlSources {
   readonly clock: Clock

@@ -4,11 +4,11 @@
  * `LostInstance` are part of the wire protocol.
  */
 
-import { BoundedMap } from '../../base/bounded-map.js'
-import type { Clock } from '../../base/clock.js'
-import { type MemberEvent, type Membership, TAG_BOOT_ID } from '../../membership/index.js'
-import { type Registry, type RegistryEvent, timeOfBootId } from '../../registry/index.js'
-import { RECENT_MS } from './retention.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
+import type { Clock } from '../../base/clock.ts'
+import { type MemberEvent, type Membership, TAG_BOOT_ID } from '../../membership/index.ts'
+import { type Registry, type RegistryEvent, timeOfBootId } from '../../registry/index.ts'
+import { RECENT_MS } from './retention.ts'
 
 /** The size limit of each table. The oldest entry is evicted first. */
 const ENTRIES_MAX = 200

@@ -2,9 +2,9 @@
  * A bounded log of a node's latest faults (background errors and warnings), for `shoal faults`. Each reader keeps its
  * own position, so a slow reader misses faults instead of making the node use more memory.
  */
-import { isShoalError } from '../../base/errors.js'
-import { messageOf } from '../../base/names.js'
-import { waitUnlessAborted } from '../../base/promises.js'
+import { isShoalError } from '../../base/errors.ts'
+import { messageOf } from '../../base/names.ts'
+import { waitUnlessAborted } from '../../base/promises.ts'
 
 interface LoggedFault {
   /** The node's wall clock, in ms since 1970. */

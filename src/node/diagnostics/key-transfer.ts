@@ -3,7 +3,7 @@
  * fingerprint. A new key is sent wrapped (encrypted) with a key that the node already has. The connection is encrypted
  * too, but middleware can see and log the arguments of a call.
  */
-import { builtinModule } from '../../base/platform.js'
+import { builtinModule } from '../../base/platform.ts'
 
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12

@@ -1,11 +1,11 @@
 /** Takes snapshots of a node's call counters, and computes the stats of the interval between two snapshots. */
-import type { Clock } from '../../base/clock.js'
-import { EVENTS_SERVICE, type Events } from '../../events/index.js'
-import { type CallCounter, type CallCounts, type Rpc, sumOf } from '../../rpc/index.js'
-import { VERSION } from '../version.js'
-import { type LoopTimes, loopTimes, loopUtilization, memoryUsage } from './process-usage.js'
-import type { Traffic } from './traffic.js'
-import type { UnfinishedCalls } from './unfinished-calls.js'
+import type { Clock } from '../../base/clock.ts'
+import { EVENTS_SERVICE, type Events } from '../../events/index.ts'
+import { type CallCounter, type CallCounts, type Rpc, sumOf } from '../../rpc/index.ts'
+import { VERSION } from '../version.ts'
+import { type LoopTimes, loopTimes, loopUtilization, memoryUsage } from './process-usage.ts'
+import type { Traffic } from './traffic.ts'
+import type { UnfinishedCalls } from './unfinished-calls.ts'
 
 /** The name of the built-in module that serves the CLI. Calls to this module are excluded from all stats. */
 export const NODE_MODULE = 'shoal.node'

@@ -3,10 +3,10 @@
  * a value that the runtime cannot measure, or may not read, is 0.
  */
 import { totalmem } from 'node:os'
-import { tryOrUndefined } from '../../base/errors.js'
-import { builtinModule, runtimeName } from '../../base/platform.js'
-import { version1Limits } from './cgroup-limit.js'
-import { oldGenerationLimit } from './heap-limit.js'
+import { tryOrUndefined } from '../../base/errors.ts'
+import { builtinModule, runtimeName } from '../../base/platform.ts'
+import { version1Limits } from './cgroup-limit.ts'
+import { oldGenerationLimit } from './heap-limit.ts'
 
 /** The memory that the process uses, and its limits. */
 export interface MemoryUsage {

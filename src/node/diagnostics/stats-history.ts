@@ -2,9 +2,9 @@
  * Samples the call counters of a node every five seconds and keeps the last minute, so that the CLI can show history
  * immediately.
  */
-import type { Timer } from '../../base/clock.js'
-import type { CallErrorCode } from '../../base/errors.js'
-import type { CallCounter } from '../../rpc/index.js'
+import type { Timer } from '../../base/clock.ts'
+import type { CallErrorCode } from '../../base/errors.ts'
+import type { CallCounter } from '../../rpc/index.ts'
 import {
   type CounterSnapshot,
   type CounterSources,
@@ -12,8 +12,8 @@ import {
   type NodeStats,
   snapshotCounters,
   statsBetween,
-} from './node-stats.js'
-import { loopTimes, loopUtilization } from './process-usage.js'
+} from './node-stats.ts'
+import { loopTimes, loopUtilization } from './process-usage.ts'
 
 const INTERVAL_MS = 5_000
 const INTERVALS = 12

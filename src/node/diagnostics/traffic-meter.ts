@@ -3,11 +3,11 @@
  * outgoing calls to the handlers that make them, and so learns who made each call, how much of a handler's time was its
  * own, and whether a failure was only passed on. The services of shoal itself have no rows.
  */
-import { ChurnMap } from '../../base/churn-map.js'
-import type { Clock } from '../../base/clock.js'
-import { isRpcError, type RpcError } from '../../base/errors.js'
-import { isBuiltIn } from '../../base/names.js'
-import { EVENTS_SERVICE, type Events } from '../../events/index.js'
+import { ChurnMap } from '../../base/churn-map.ts'
+import type { Clock } from '../../base/clock.ts'
+import { isRpcError, type RpcError } from '../../base/errors.ts'
+import { isBuiltIn } from '../../base/names.ts'
+import { EVENTS_SERVICE, type Events } from '../../events/index.ts'
 import {
   activeCall,
   type Call,
@@ -21,9 +21,9 @@ import {
   isFailure,
   type NodeResult,
   type Rpc,
-} from '../../rpc/index.js'
-import type { Party, Traffic } from './traffic.js'
-import { type EndedWork, type ServedSample, TrafficTable } from './traffic-table.js'
+} from '../../rpc/index.ts'
+import type { Party, Traffic } from './traffic.ts'
+import { type EndedWork, type ServedSample, TrafficTable } from './traffic-table.ts'
 
 /** Each reader costs memory, and CPU time for every call. Further readers get the stats without the traffic. */
 const READERS_MAX = 16

@@ -2,9 +2,9 @@
  * Adds up the traffic of one interval in a bounded number of rows. Callers and publishers choose the names, so the
  * table also keeps arbitrary names from crowding out the services that exist.
  */
-import { OTHER } from '../../metrics/call-series.js'
-import { Percentiles } from './percentiles.js'
-import { type EdgeTraffic, type Party, type ServedTraffic, TRAFFIC_ROWS_MAX, type Traffic } from './traffic.js'
+import { OTHER } from '../../metrics/call-series.ts'
+import { Percentiles } from './percentiles.ts'
+import { type EdgeTraffic, type Party, type ServedTraffic, TRAFFIC_ROWS_MAX, type Traffic } from './traffic.ts'
 
 /** From this many rows on, new methods and events share one row for each pair of parties. */
 const NAMED_ROWS_MAX = 150

@@ -5,8 +5,8 @@
  *
  * Calls that are still running after a second have separate rows, with counts of 0 and the durations so far.
  */
-import type { GroupBacklog } from '../../events/index.js'
-import type { Durations } from './percentiles.js'
+import type { GroupBacklog } from '../../events/index.ts'
+import type { Durations } from './percentiles.ts'
 
 export type { Durations, GroupBacklog }
 

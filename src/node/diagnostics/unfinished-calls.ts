@@ -2,12 +2,12 @@
  * Lists the calls that are running on this node or waiting for a concurrency slot, for the CLI. The list is computed on
  * demand, so it includes calls that began before the CLI connected. The field names are part of the wire protocol.
  */
-import type { Clock } from '../../base/clock.js'
-import { isBuiltIn } from '../../base/names.js'
-import type { Events } from '../../events/index.js'
-import { type IncomingCall, isAsyncIterable, isFull, type Rpc } from '../../rpc/index.js'
-import { type Party, TRAFFIC_ROWS_MAX } from './traffic.js'
-import { partyOf } from './traffic-meter.js'
+import type { Clock } from '../../base/clock.ts'
+import { isBuiltIn } from '../../base/names.ts'
+import type { Events } from '../../events/index.ts'
+import { type IncomingCall, isAsyncIterable, isFull, type Rpc } from '../../rpc/index.ts'
+import { type Party, TRAFFIC_ROWS_MAX } from './traffic.ts'
+import { partyOf } from './traffic-meter.ts'
 
 /** The unfinished calls of one method or subscriber on one node. Waiting calls have one row for each `from`. */
 export interface UnfinishedCalls {

@@ -1,6 +1,6 @@
 /** Describes an unexpected error of a handler, for the log and for the process warning. */
-import type { UnexpectedError } from '../../base/error-places.js'
-import { escapeLine } from '../../base/log-text.js'
+import type { UnexpectedError } from '../../base/error-places.ts'
+import { escapeLine } from '../../base/log-text.ts'
 
 /** Leaves room for the stack trace in a log record, whose fields are truncated. */
 const MESSAGE_LENGTH_MAX = 1_000

@@ -1,8 +1,8 @@
 /** The `logger` option: its type, and how one record is passed to loggers with different conventions. */
-import { escapeCharacter, escapeLine, escapeStack } from '../../base/log-text.js'
-import { messageOf } from '../../base/names.js'
-import { mustBe, type Rule } from '../../base/options.js'
-import { runGuarded } from '../../base/promises.js'
+import { escapeCharacter, escapeLine, escapeStack } from '../../base/log-text.ts'
+import { messageOf } from '../../base/names.ts'
+import { mustBe, type Rule } from '../../base/options.ts'
+import { runGuarded } from '../../base/promises.ts'
 
 /** The structured fields of a log record. Every record has `event`, `node` and `cluster`. */
 export type LogFields = Record<string, string | number>

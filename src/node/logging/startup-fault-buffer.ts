@@ -2,7 +2,7 @@
  * Buffers the faults of a node that is still starting, because listeners can be added only after `createNode` has
  * resolved.
  */
-import type { Clock } from '../../base/clock.js'
+import type { Clock } from '../../base/clock.ts'
 
 /** Further faults are not buffered. */
 const EARLY_FAULTS_MAX = 64

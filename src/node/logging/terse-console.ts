@@ -2,7 +2,7 @@
  * Writes each record of `logger: console` as one line, followed by its stack trace if it has one. `console` itself would
  * print the `debug` records too, with each field on its own line.
  */
-import type { LogFields, Logger } from './logger.js'
+import type { LogFields, Logger } from './logger.ts'
 
 /** Returns any other logger as it is. `shoal up` puts the node's name before each line, so the name is omitted there. */
 export function terseIfConsole(logger: Logger, sharesTerminal: boolean): Logger {

@@ -3,15 +3,15 @@
  * path, because a watcher misses the renewal of a Kubernetes volume, which replaces a symbolic link.
  */
 import { resolve } from 'node:path'
-import type { Clock } from '../../base/clock.js'
-import type { FaultReasons } from '../../base/fault-reasons.js'
-import { createFault } from '../../base/faults.js'
-import { messageOf } from '../../base/names.js'
-import { builtinModule } from '../../base/platform.js'
-import type { RpcTlsOptions } from '../../rpc/index.js'
-import { type Environment, settingFrom } from './environment.js'
-import { CRL_VARIABLE, TLS_VARIABLES } from './environment-tls.js'
-import { readSettingFile } from './setting-file.js'
+import type { Clock } from '../../base/clock.ts'
+import type { FaultReasons } from '../../base/fault-reasons.ts'
+import { createFault } from '../../base/faults.ts'
+import { messageOf } from '../../base/names.ts'
+import { builtinModule } from '../../base/platform.ts'
+import type { RpcTlsOptions } from '../../rpc/index.ts'
+import { type Environment, settingFrom } from './environment.ts'
+import { CRL_VARIABLE, TLS_VARIABLES } from './environment-tls.ts'
+import { readSettingFile } from './setting-file.ts'
 
 const POLL_MS = 10_000
 

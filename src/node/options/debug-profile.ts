@@ -3,10 +3,10 @@
  * time limit that would fail its calls or repeat them on another instance is raised to the longest pause.
  */
 
-import { isBuiltIn } from '../../base/names.js'
-import { PROFILES } from '../../membership/index.js'
-import type { Directory, RpcOptions } from '../../rpc/index.js'
-import type { NodeOptions } from './options.js'
+import { isBuiltIn } from '../../base/names.ts'
+import { PROFILES } from '../../membership/index.ts'
+import type { Directory, RpcOptions } from '../../rpc/index.ts'
+import type { NodeOptions } from './options.ts'
 
 /** The lower bound for the timeouts of calls, events and start hooks. It is 0 in the other profiles. */
 export function timeoutMsMinOf({ profile }: Pick<NodeOptions, 'profile'>): number {

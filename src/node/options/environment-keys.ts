@@ -1,8 +1,8 @@
 /** Reads the encryption keys from the environment, for a node and for the CLI. */
-import { invalidOption } from '../../base/errors.js'
-import { splitSeeds } from '../../membership/seeds/seed-list.js'
-import { type Environment, listFrom, settingFrom } from './environment.js'
-import { readSettingFile } from './setting-file.js'
+import { invalidOption } from '../../base/errors.ts'
+import { splitSeeds } from '../../membership/seeds/seed-list.ts'
+import { type Environment, listFrom, settingFrom } from './environment.ts'
+import { readSettingFile } from './setting-file.ts'
 
 /**
  * Returns the keys in `SHOAL_KEYS` or in the file `SHOAL_KEYS_FILE`. The list is empty if the variables that are set

@@ -2,15 +2,15 @@
  * Fills in the options of `createNode` from `SHOAL_*` variables. An option in code always wins, and its variable is
  * then not used. `resolve-options.ts` validates the result.
  */
-import { invalidOption } from '../../base/errors.js'
-import { describe } from '../../base/names.js'
-import { placeholderProblem } from '../../base/placeholders.js'
-import { splitSeeds } from '../../membership/index.js'
-import { type Environment, flagFrom, listFrom, nonEmpty, optionalText, settingFrom } from './environment.js'
-import { keysFrom } from './environment-keys.js'
-import { checkRevocationList, tlsFrom } from './environment-tls.js'
-import { checkSeparateVariables, UP_NODE_VARIABLE } from './known-variables.js'
-import type { NodeOptions } from './options.js'
+import { invalidOption } from '../../base/errors.ts'
+import { describe } from '../../base/names.ts'
+import { placeholderProblem } from '../../base/placeholders.ts'
+import { splitSeeds } from '../../membership/index.ts'
+import { type Environment, flagFrom, listFrom, nonEmpty, optionalText, settingFrom } from './environment.ts'
+import { keysFrom } from './environment-keys.ts'
+import { checkRevocationList, tlsFrom } from './environment-tls.ts'
+import { checkSeparateVariables, UP_NODE_VARIABLE } from './known-variables.ts'
+import type { NodeOptions } from './options.ts'
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const
 

@@ -1,8 +1,8 @@
 /** Reads the certificates from the environment. The CLI loads this file at startup, so it must not import the node. */
-import { invalidOption } from '../../base/errors.js'
-import { type Environment, flagFrom, optionalText, settingFrom } from './environment.js'
-import type { RpcNodeOptions } from './options.js'
-import { readSettingFile } from './setting-file.js'
+import { invalidOption } from '../../base/errors.ts'
+import { type Environment, flagFrom, optionalText, settingFrom } from './environment.ts'
+import type { RpcNodeOptions } from './options.ts'
+import { readSettingFile } from './setting-file.ts'
 
 export const TLS_VARIABLES = ['SHOAL_TLS_CERT_FILE', 'SHOAL_TLS_KEY_FILE', 'SHOAL_TLS_CA_FILE'] as const
 export const CRL_VARIABLE = 'SHOAL_TLS_CRL_FILE'

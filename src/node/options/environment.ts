@@ -2,9 +2,9 @@
  * Reads settings from environment variables, and tolerates what tools add to them. `docker --env-file` keeps quotes,
  * secrets often end with a newline, and lists may have one item per line.
  */
-import { invalidOption } from '../../base/errors.js'
-import { describe } from '../../base/names.js'
-import { splitSeeds } from '../../membership/seeds/seed-list.js'
+import { invalidOption } from '../../base/errors.ts'
+import { describe } from '../../base/names.ts'
+import { splitSeeds } from '../../membership/seeds/seed-list.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 

@@ -2,14 +2,14 @@
  * The option `operators`, which says who may drain a node, change its keys or make it forget a member. A caller proves
  * that it is an operator with a token in a header, or with the name or URI in its certificate.
  */
-import { invalidOption } from '../../base/errors.js'
-import { describe, nameProblem } from '../../base/names.js'
-import { OPERATOR_TOKEN_HEADER } from '../../base/operator-token.js'
-import { fields, type Rule, type Rules } from '../../base/options.js'
-import { builtinModule } from '../../base/platform.js'
-import type { CallContext } from '../../rpc/index.js'
-import type { Control } from '../diagnostics/control.js'
-import type { NodeOptions, OperatorOptions } from './options.js'
+import { invalidOption } from '../../base/errors.ts'
+import { describe, nameProblem } from '../../base/names.ts'
+import { OPERATOR_TOKEN_HEADER } from '../../base/operator-token.ts'
+import { fields, type Rule, type Rules } from '../../base/options.ts'
+import { builtinModule } from '../../base/platform.ts'
+import type { CallContext } from '../../rpc/index.ts'
+import type { Control } from '../diagnostics/control.ts'
+import type { NodeOptions, OperatorOptions } from './options.ts'
 
 /** A new control method does not compile until it is classified here. */
 const CHANGES_NODE: Readonly<Record<keyof Control, boolean>> = {

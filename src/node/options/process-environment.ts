@@ -2,9 +2,9 @@
  * What the nodes of one process share through its environment: the warnings about unknown variables, and the name in
  * `SHOAL_NAME`, which only one open node of a cluster can have.
  */
-import { invalidOption, isShoalError } from '../../base/errors.js'
-import { type Environment, settingFrom } from './environment.js'
-import { NODE_VARIABLES, unknownVariables } from './known-variables.js'
+import { invalidOption, isShoalError } from '../../base/errors.ts'
+import { type Environment, settingFrom } from './environment.ts'
+import { NODE_VARIABLES, unknownVariables } from './known-variables.ts'
 
 const warned = new Set<string>()
 /** The cluster and name of each open node that has its name from `SHOAL_NAME`. */

@@ -1,8 +1,8 @@
 /** Reads the text files that hold settings, such as keys and `.env` files. */
 import { isUtf8 } from 'node:buffer'
 import { dirname } from 'node:path'
-import { invalidOption } from '../../base/errors.js'
-import { builtinModule } from '../../base/platform.js'
+import { invalidOption } from '../../base/errors.ts'
+import { builtinModule } from '../../base/platform.ts'
 
 /** Reads UTF-8, with or without a byte order mark. The path may be a pipe. */
 export function readTextFile(path: string): string {

@@ -1,7 +1,7 @@
 /** Decides when the next health check runs. This file is pure: `HealthProbe` runs the checks and owns the timer. */
 
-import { unreachable } from '../../base/errors.js'
-import type { ResolvedHealthCheck } from '../../registry/index.js'
+import { unreachable } from '../../base/errors.ts'
+import type { ResolvedHealthCheck } from '../../registry/index.ts'
 
 export interface ProbeState {
   readonly options: ResolvedHealthCheck

@@ -1,6 +1,6 @@
 /** Recognizes the calls that a hook makes by their async context, which a shared queue does not preserve. */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { ServiceHook } from './service-hooks.js'
+import type { ServiceHook } from './service-hooks.ts'
 
 export class HookContext {
   readonly #inHook = new AsyncLocalStorage<AbortSignal>()

@@ -2,7 +2,7 @@
  * Combines the concurrency limits of single methods from the contract and from the options of `provide`. The limits
  * stay on the providing node and are not gossiped.
  */
-import { checkValue, fields, integer } from '../../base/options.js'
+import { checkValue, fields, integer } from '../../base/options.ts'
 
 /** The concurrency limit of one method. */
 export interface MethodLimit {

@@ -1,5 +1,5 @@
 /** Options of `leave`, `watch`, `drain` and other operations. */
-import { or, type Rules, waitLimit } from '../../base/options.js'
+import { or, type Rules, waitLimit } from '../../base/options.ts'
 
 export interface WaitForServicesOptions {
   /** Limit in ms for the whole list. Default 10,000. */

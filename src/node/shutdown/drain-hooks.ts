@@ -3,10 +3,10 @@
  * libraries have registered with `node.onDrain`, and tracks whether they have finished.
  */
 
-import { asError } from '../../base/errors.js'
-import { createFault } from '../../base/faults.js'
-import { messageOf } from '../../base/names.js'
-import { outsideRequest } from '../../rpc/index.js'
+import { asError } from '../../base/errors.ts'
+import { createFault } from '../../base/faults.ts'
+import { messageOf } from '../../base/names.ts'
+import { outsideRequest } from '../../rpc/index.ts'
 
 /** The argument of a {@link DrainHook}. */
 export interface DrainContext {

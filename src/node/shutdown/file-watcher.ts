@@ -2,7 +2,7 @@
  * Detects a development tool that restarts this process whenever a file is saved. Such a tool starts the new version
  * only after the old process has exited.
  */
-import { builtinModule } from '../../base/platform.js'
+import { builtinModule } from '../../base/platform.ts'
 
 const PS_TIMEOUT_MS = 1_000
 

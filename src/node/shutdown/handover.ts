@@ -4,18 +4,18 @@
  * again when it leaves. A node that holds nothing has no timer, no service and no leave hook.
  */
 
-import { asError, isShoalError } from '../../base/errors.js'
-import { createFault } from '../../base/faults.js'
-import { NAME_BYTES_MAX, nameProblem } from '../../base/names.js'
-import { checkValue, mustBe, type Rule } from '../../base/options.js'
-import { type Membership, TAG_BOOT_ID } from '../../membership/index.js'
-import type { Registry } from '../../registry/index.js'
-import type { Authorize, MiddlewareContext, Rpc } from '../../rpc/index.js'
-import { NODE_MODULE } from '../diagnostics/node-stats.js'
-import type { NodeClock } from '../node-clock.js'
-import type { ProvidedServices } from '../services/provided-services.js'
-import { type HandoverRecord, isRecord, RecordSet, SET_SIZE_MAX, TTL_MS_MAX } from './handover-records.js'
-import type { LeaveHooks } from './leave-hooks.js'
+import { asError, isShoalError } from '../../base/errors.ts'
+import { createFault } from '../../base/faults.ts'
+import { NAME_BYTES_MAX, nameProblem } from '../../base/names.ts'
+import { checkValue, mustBe, type Rule } from '../../base/options.ts'
+import { type Membership, TAG_BOOT_ID } from '../../membership/index.ts'
+import type { Registry } from '../../registry/index.ts'
+import type { Authorize, MiddlewareContext, Rpc } from '../../rpc/index.ts'
+import { NODE_MODULE } from '../diagnostics/node-stats.ts'
+import type { NodeClock } from '../node-clock.ts'
+import type { ProvidedServices } from '../services/provided-services.ts'
+import { type HandoverRecord, isRecord, RecordSet, SET_SIZE_MAX, TTL_MS_MAX } from './handover-records.ts'
+import type { LeaveHooks } from './leave-hooks.ts'
 
 interface RecordHandoverParts {
   readonly clock: NodeClock

@@ -3,11 +3,11 @@
  * limit.
  */
 
-import { asError } from '../../base/errors.js'
-import { createFault } from '../../base/faults.js'
-import { messageOf } from '../../base/names.js'
-import { outsideRequest } from '../../rpc/index.js'
-import type { NodeClock } from '../node-clock.js'
+import { asError } from '../../base/errors.ts'
+import { createFault } from '../../base/faults.ts'
+import { messageOf } from '../../base/names.ts'
+import { outsideRequest } from '../../rpc/index.ts'
+import type { NodeClock } from '../node-clock.ts'
 
 /** The argument of a {@link LeaveHook}. */
 export interface LeaveContext {

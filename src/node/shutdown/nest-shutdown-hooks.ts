@@ -5,9 +5,9 @@
  *
  * Nest offers no way to delay its listener, so the listener is replaced with a wrapper. Other listeners are untouched.
  */
-import { systemClock } from '../../base/clock.js'
-import { within } from '../../base/promises.js'
-import { ignoreDuplicateSignals, processShutdown, runStep, startAbandoned } from './process-shutdown.js'
+import { systemClock } from '../../base/clock.ts'
+import { within } from '../../base/promises.ts'
+import { ignoreDuplicateSignals, processShutdown, runStep, startAbandoned } from './process-shutdown.ts'
 
 type SignalListener = (signal: NodeJS.Signals) => unknown
 

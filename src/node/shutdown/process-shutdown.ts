@@ -3,7 +3,7 @@
  * share it. There can be several copies: an application and a library may each install one, or may load the ES module
  * and the CommonJS build.
  */
-import { isShoalError } from '../../base/errors.js'
+import { isShoalError } from '../../base/errors.ts'
 
 /**
  * All copies of the package share this object, so its shape must never change. A different shape needs a different key.

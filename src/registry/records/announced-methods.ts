@@ -4,9 +4,9 @@
  * as a separate list after the records. A service without a contract has no entry.
  */
 
-import { TIMER_MS_MAX } from '../../base/options.js'
-import type { AnnouncedMethod } from '../../base/service-types.js'
-import { announcedWeight, isName, RECORD_LIMITS, type RegistryRecord } from './record.js'
+import { TIMER_MS_MAX } from '../../base/options.ts'
+import type { AnnouncedMethod } from '../../base/service-types.ts'
+import { announcedWeight, isName, RECORD_LIMITS, type RegistryRecord } from './record.ts'
 
 /** The largest stream window that a contract may declare, in items. */
 const WINDOW_MAX = 65_536

@@ -3,7 +3,7 @@
  * 12 hex digits, followed by 8 random hex digits. The fixed width and lower case make string comparison give the right
  * order.
  */
-import { type Random, randomInt } from '../../base/random.js'
+import { type Random, randomInt } from '../../base/random.ts'
 
 const TIME_DIGITS = 12
 const RANDOM_DIGITS = 8

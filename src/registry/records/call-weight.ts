@@ -3,9 +3,9 @@
  * of the record's `meta` field. Nodes of 2.0.0 read it there, and pass records on without the fields that they do not
  * know, so it cannot move to a field of its own.
  */
-import { recordFor } from '../../base/index-keys.js'
-import { mustBe, type Rule } from '../../base/options.js'
-import { NO_META, type RegistryRecord, type ServiceMeta } from './record.js'
+import { recordFor } from '../../base/index-keys.ts'
+import { mustBe, type Rule } from '../../base/options.ts'
+import { NO_META, type RegistryRecord, type ServiceMeta } from './record.ts'
 
 /** The key of the weight in the encoded `meta` field. */
 export const WEIGHT_KEY = 'shoal.weight'

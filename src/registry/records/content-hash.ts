@@ -3,10 +3,10 @@
  * and well distributed, but do not resist deliberate collisions. Large metadata is identified by SHA-256 instead.
  */
 
-import { unreachable } from '../../base/errors.js'
-import type { DigestEntry, SetHash } from './messages.js'
-import type { PlainData } from './plain-data.js'
-import type { RegistryRecord } from './record.js'
+import { unreachable } from '../../base/errors.ts'
+import type { DigestEntry, SetHash } from './messages.ts'
+import type { PlainData } from './plain-data.ts'
+import type { RegistryRecord } from './record.ts'
 
 function revHash({ node, bootId, rev }: DigestEntry): SetHash {
   const hasher = new Hasher()

@@ -2,8 +2,8 @@
  * The types that pass between the pure registry and the node that drives it. Member states go in, and effects and
  * events come out.
  */
-import type { Broadcast } from '../../base/gossip-payload.js'
-import type { Instance, RegistryRecord } from './record.js'
+import type { Broadcast } from '../../base/gossip-payload.ts'
+import type { Instance, RegistryRecord } from './record.ts'
 
 /**
  * A change of one service instance. `up`: the instance can now be called. `update`: it can still be called, and its

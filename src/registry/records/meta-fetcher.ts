@@ -6,10 +6,10 @@
  * Metadata is content-addressed, so a reply is accepted from any node at any time if its hash matches. Time is counted
  * in ticks of about one second, and the bytes in flight are limited in both directions.
  */
-import { type Random, randomInt } from '../../base/random.js'
-import { decodeMeta, encodeMessage } from './codec.js'
-import type { MetaStore } from './meta-store.js'
-import { FETCH_COUNT_MAX, META_HASH_DIGITS, type MetaRef } from './record.js'
+import { type Random, randomInt } from '../../base/random.ts'
+import { decodeMeta, encodeMessage } from './codec.ts'
+import type { MetaStore } from './meta-store.ts'
+import { FETCH_COUNT_MAX, META_HASH_DIGITS, type MetaRef } from './record.ts'
 
 /** SHA-256 of the bytes, in hex. */
 export type Sha256 = (bytes: Uint8Array) => string

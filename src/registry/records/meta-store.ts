@@ -3,7 +3,7 @@
  * fetch it. Metadata fetched from other nodes has a total size limit. Entries that no record refers to are
  * evicted, apart from a small cache. Entries in use are never evicted, so the store can be full.
  */
-import type { ServiceMeta } from './record.js'
+import type { ServiceMeta } from './record.ts'
 
 /** The size of the cache of unused metadata. Decoded metadata can take ten times its weight on the heap. */
 const UNUSED_WEIGHT_MAX = 128 * 1024

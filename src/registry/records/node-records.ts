@@ -3,8 +3,8 @@
  * fully determined by the revision, so messages can be reordered or duplicated without changing the result. A missing
  * revision is reported as a gap.
  */
-import type { Change, RecordSet } from './messages.js'
-import { type Instance, RECORD_LIMITS, type RegistryRecord } from './record.js'
+import type { Change, RecordSet } from './messages.ts'
+import { type Instance, RECORD_LIMITS, type RegistryRecord } from './record.ts'
 
 /**
  * The result of applying a message. `touched` lists the services that changed. `gap` means that earlier revisions are

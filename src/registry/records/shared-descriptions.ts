@@ -3,9 +3,9 @@
  * Such a record is sent as a reference. The description is everything except the owner, `statusAt`, `rev`, `meta` and
  * the weight for load balancing. `parse.ts` resolves the references.
  */
-import { announcedFields } from './announced-methods.js'
-import { metaWithWeight } from './call-weight.js'
-import type { RegistryRecord } from './record.js'
+import { announcedFields } from './announced-methods.ts'
+import { metaWithWeight } from './call-weight.ts'
+import type { RegistryRecord } from './record.ts'
 
 /**
  * The maximum total weight of the records that the references of one message stand for. It bounds the work that a small

@@ -6,7 +6,7 @@
  * its records are kept until new members have replaced it. A node therefore holds hardly more records than it did when
  * the cluster was at its largest.
  */
-import type { MemberView } from '../records/effects.js'
+import type { MemberView } from '../records/effects.ts'
 
 /** The records of this many dead members, and of this many members that left, are always kept. */
 const KEPT_MIN = 16

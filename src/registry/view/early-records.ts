@@ -3,7 +3,7 @@
  * boot of each node is kept. When the limits are exceeded, the oldest entries are evicted, and a later push/pull
  * restores them.
  */
-import { NodeRecords } from '../records/node-records.js'
+import { NodeRecords } from '../records/node-records.ts'
 
 export interface EarlyLimits {
   readonly nodesMax: number

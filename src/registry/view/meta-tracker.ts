@@ -2,8 +2,8 @@
  * Tracks which records refer to large metadata that has not arrived, and updates their instances when it arrives.
  * `records/meta-fetcher.ts` fetches the metadata, and `records/meta-store.ts` stores it.
  */
-import type { NodeRecords, StoredRecord } from '../records/node-records.js'
-import { type MetaRef, NO_META, type RegistryRecord } from '../records/record.js'
+import type { NodeRecords, StoredRecord } from '../records/node-records.ts'
+import { type MetaRef, NO_META, type RegistryRecord } from '../records/record.ts'
 
 interface RecordOwner {
   readonly node: string

@@ -1,5 +1,5 @@
 /** Runs a `where` filter on instances whose large `meta` is still being fetched, and is empty until then. */
-import type { Instance } from '../records/record.js'
+import type { Instance } from '../records/record.ts'
 
 type Filter = (instance: Instance) => boolean
 

@@ -5,13 +5,13 @@
  * instances plays no part here; `rpc/balancing` adds it.
  */
 import satisfies from 'semver/functions/satisfies.js'
-import { RpcError, unreachable } from '../../base/errors.js'
-import { fnv1a } from '../../base/fnv.js'
-import { ignoreRejection } from '../../base/promises.js'
-import { type Random, randomInt, shuffle } from '../../base/random.js'
-import type { SelectionPolicy } from '../../base/service-types.js'
-import { isCompatible, isSameMajor } from '../../base/versions.js'
-import type { Instance } from '../records/record.js'
+import { RpcError, unreachable } from '../../base/errors.ts'
+import { fnv1a } from '../../base/fnv.ts'
+import { ignoreRejection } from '../../base/promises.ts'
+import { type Random, randomInt, shuffle } from '../../base/random.ts'
+import type { SelectionPolicy } from '../../base/service-types.ts'
+import { isCompatible, isSameMajor } from '../../base/versions.ts'
+import type { Instance } from '../records/record.ts'
 
 /** A caller's filters and ordering preferences. */
 export interface SelectionWish {

@@ -2,7 +2,7 @@
  * Indexes the callable instances by service and node, and remembers the services that it has seen. `cluster-view.ts`
  * decides which instances are listed here.
  */
-import type { Instance } from '../records/record.js'
+import type { Instance } from '../records/record.ts'
 
 /** The maximum number of services that are remembered. Further services are not added. */
 const SEEN_MAX = 16_384

@@ -2,11 +2,11 @@
  * Computes the affinity key of a call with the `key` function of its method. The function runs on the caller and gets
  * the arguments as the caller passed them, because schemas are applied only on the provider.
  */
-import { invalidInput, RpcError } from '../../base/errors.js'
-import { describe, messageOf } from '../../base/names.js'
-import { ignoreRejection } from '../../base/promises.js'
-import { type CallOptions, KEY_LENGTH_MAX } from './call-options.js'
-import { checkArguments, type MethodSchemas } from './schemas.js'
+import { invalidInput, RpcError } from '../../base/errors.ts'
+import { describe, messageOf } from '../../base/names.ts'
+import { ignoreRejection } from '../../base/promises.ts'
+import { type CallOptions, KEY_LENGTH_MAX } from './call-options.ts'
+import { checkArguments, type MethodSchemas } from './schemas.ts'
 
 /**
  * What the `key` function of a method returns. A number or bigint is the same key as its decimal string. With

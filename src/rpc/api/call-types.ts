@@ -3,8 +3,8 @@
  * it has exactly one contract and one literal method name. A call by service name, or with a name that is known only at
  * run time, accepts any method and arguments.
  */
-import type { Contract, Method, Methods, Stream } from './contract.js'
-import type { Received } from './received.js'
+import type { Contract, Method, Methods, Stream } from './contract.ts'
+import type { Received } from './received.ts'
 
 /** A reference to a service: its name or its contract. */
 export type ServiceRef = string | Contract

@@ -1,5 +1,5 @@
 /** Counts calls by the hash of their affinity key. A key without calls takes no memory. */
-import { ChurnMap } from '../../base/churn-map.js'
+import { ChurnMap } from '../../base/churn-map.ts'
 
 export class KeyCounts {
   readonly #counts = new ChurnMap<number, number>()

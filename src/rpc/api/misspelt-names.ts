@@ -2,7 +2,7 @@
  * Makes a misspelt name a compile error. A contract need not list every error code, consumer group or field, so an
  * unlisted name is refused only if it nearly equals a listed one. A name of the type `string` is never refused.
  */
-import type { CallErrorCode } from '../../base/errors.js'
+import type { CallErrorCode } from '../../base/errors.ts'
 
 /** The text itself, and the text without any one of its characters. Digits stay, because they tell names apart. */
 type Shortened<Text, Head extends string = '', Found = never> = Text extends `${infer First}${infer Rest}`

@@ -3,7 +3,7 @@
  * `true`, so every value passes. A function that returns a promise without being `async` cannot be recognized.
  */
 import { isAsyncFunction } from 'node:util/types'
-import type { StandardSchemaV1 } from './schemas.js'
+import type { StandardSchemaV1 } from './schemas.ts'
 
 interface ArkType {
   select?(kind: 'predicate'): readonly { readonly predicate: unknown }[]

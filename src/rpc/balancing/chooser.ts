@@ -3,10 +3,10 @@
  * then competes on load with a few others of the same weight, so load never shifts the shares that weights define. Any
  * other instance keeps only a part of the calls that draw it.
  */
-import { type Random, randomInt } from '../../base/random.js'
-import type { Candidate } from '../api/directory.js'
-import type { Target } from './health-table.js'
-import type { MethodHealth } from './method-health.js'
+import { type Random, randomInt } from '../../base/random.ts'
+import type { Candidate } from '../api/directory.ts'
+import type { Target } from './health-table.ts'
+import type { MethodHealth } from './method-health.ts'
 
 /** The state of an instance for one method. Calls try the instances in this order. */
 export const Standing = {

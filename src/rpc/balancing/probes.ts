@@ -1,4 +1,4 @@
-import { SLOWER_MS } from './method-norm.js'
+import { SLOWER_MS } from './method-norm.ts'
 
 /** The backoff between probes. It doubles each time. */
 const BACKOFF_MS = 1_000

@@ -1,8 +1,8 @@
 /** Decides when a call of the default strategy leaves the caller's zone although the zone has a usable instance. */
-import type { Random } from '../../base/random.js'
-import { type Chooser, type Group, isSuspiciouslyFast, Standing } from './chooser.js'
-import type { MethodTargets, Target } from './health-table.js'
-import type { MethodHealth } from './method-health.js'
+import type { Random } from '../../base/random.ts'
+import { type Chooser, type Group, isSuspiciouslyFast, Standing } from './chooser.ts'
+import type { MethodTargets, Target } from './health-table.ts'
+import type { MethodHealth } from './method-health.ts'
 
 /** A call spills over only to an instance whose load is lower by this factor. */
 const SPILL_FACTOR = 2.25

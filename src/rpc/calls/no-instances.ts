@@ -1,8 +1,8 @@
-import { RpcError, tryOrUndefined } from '../../base/errors.js'
-import { incompatibilityOf, listVersions } from '../../base/versions.js'
-import { isKeyed } from '../api/call-options.js'
-import type { Directory, Selection } from '../api/directory.js'
-import type { Call } from './call.js'
+import { RpcError, tryOrUndefined } from '../../base/errors.ts'
+import { incompatibilityOf, listVersions } from '../../base/versions.ts'
+import { isKeyed } from '../api/call-options.ts'
+import type { Directory, Selection } from '../api/directory.ts'
+import type { Call } from './call.ts'
 
 const NODES_SHOWN = 8
 

@@ -3,7 +3,7 @@
  * adds a tenth of a token, each second adds ten tokens, and a bucket holds at most 100. Services do not share
  * spare tokens, because the retries that a busy, healthy service would pay for can keep a stalled service overloaded.
  */
-import { BoundedMap } from '../../base/bounded-map.js'
+import { BoundedMap } from '../../base/bounded-map.ts'
 
 const TOKENS_PER_CALL = 0.1
 const TOKENS_PER_SECOND = 10

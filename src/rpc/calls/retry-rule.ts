@@ -3,13 +3,13 @@
  * retries follow the same rule: a retryable error with `executed: 'no'` allows another attempt, `'maybe'` allows one
  * only if the method is idempotent for the caller and for the instances, and `'yes'` never does.
  */
-import { isNoReplyCode, retryScope } from '../../base/error-codes.js'
-import { type Executed, type FailedAttempt, isRpcError, RpcError } from '../../base/errors.js'
-import { callError, type FailedCall } from '../api/call-failure.js'
-import { isIdempotentOn } from '../api/call-request.js'
-import type { Candidate } from '../api/directory.js'
-import { usesDefaultStrategy } from '../balancing/balancer.js'
-import type { Call } from './call.js'
+import { isNoReplyCode, retryScope } from '../../base/error-codes.ts'
+import { type Executed, type FailedAttempt, isRpcError, RpcError } from '../../base/errors.ts'
+import { callError, type FailedCall } from '../api/call-failure.ts'
+import { isIdempotentOn } from '../api/call-request.ts'
+import type { Candidate } from '../api/directory.ts'
+import { usesDefaultStrategy } from '../balancing/balancer.ts'
+import type { Call } from './call.ts'
 
 /** A call that is retried for hours keeps only its newest attempts. */
 const ATTEMPTS_MAX = 128

@@ -6,13 +6,13 @@
  * The scheduler also detects when CPU-bound handlers make the event loop fall behind. Requests are then read and queued
  * by `serving/` instead of being started, because nothing can measure or limit how long they wait in a socket buffer.
  */
-import { EMPTY_BYTES } from '../../base/bytes.js'
-import type { Clock } from '../../base/clock.js'
-import { LinkedList } from '../../base/linked-list.js'
-import type { LoopShare } from '../serving/incoming-call.js'
-import type { ByteBudget } from '../wire/memory.js'
-import type { ReceiveSlabs } from '../wire/slabs.js'
-import type { Flusher } from './flusher.js'
+import { EMPTY_BYTES } from '../../base/bytes.ts'
+import type { Clock } from '../../base/clock.ts'
+import { LinkedList } from '../../base/linked-list.ts'
+import type { LoopShare } from '../serving/incoming-call.ts'
+import type { ByteBudget } from '../wire/memory.ts'
+import type { ReceiveSlabs } from '../wire/slabs.ts'
+import type { Flusher } from './flusher.ts'
 
 /** The time per turn for all deferred work. It is also the time slice for fresh input if no connection is waiting. */
 const TURN_MS = 1

@@ -2,7 +2,7 @@
  * Schedules the flushes of all connections of a node. A flush runs either at the end of the current tick, for low
  * latency, or after the pending I/O events, so that calls caused by several sockets are sent in one write.
  */
-import { type Clock, systemClock } from '../../base/clock.js'
+import { type Clock, systemClock } from '../../base/clock.ts'
 
 export interface Flushable {
   flush(): void

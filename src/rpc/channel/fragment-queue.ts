@@ -3,8 +3,8 @@
  * it. Each call has a lane that keeps its messages in order, and the lanes send one fragment each, round-robin. The
  * queue knows nothing about sockets: `FrameWriter` takes as much from it as can be sent.
  */
-import { EMPTY_BYTES } from '../../base/bytes.js'
-import { LinkedList, type ListNode } from '../../base/linked-list.js'
+import { EMPTY_BYTES } from '../../base/bytes.ts'
+import { LinkedList, type ListNode } from '../../base/linked-list.ts'
 
 /** Large bodies are sent in fragments of this size, with other frames in between. */
 export const FRAGMENT_BYTES = 65_536

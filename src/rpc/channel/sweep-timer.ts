@@ -3,9 +3,9 @@
  * near. It also measures how long this process was stalled, because that time must not count against peers whose data
  * could not be read.
  */
-import type { Clock, Timer } from '../../base/clock.js'
-import { afterPendingReads, type StallRule } from '../../base/stall.js'
-import { HOUSEKEEPING_MS, SLOW_SWEEP_MS, SWEEP_MS } from '../wire/limits.js'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { afterPendingReads, type StallRule } from '../../base/stall.ts'
+import { HOUSEKEEPING_MS, SLOW_SWEEP_MS, SWEEP_MS } from '../wire/limits.ts'
 
 /** A timer that is later than this indicates a stall. See `base/stall.ts`. */
 const LATE_MS = 50

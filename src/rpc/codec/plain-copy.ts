@@ -3,13 +3,13 @@
  * that the built-in codecs return unchanged. A value with anything else in it, or near a limit, is left to the codec as
  * a whole, so the codec alone decides what is converted or refused.
  */
-import { isDigit } from '../../base/index-keys.js'
-import { DATE_BYTES, EXTENSION_BYTES, OBJECT_BYTES, SLOT_BYTES } from '../../base/msgpack-scan.js'
-import { ignoreRejection } from '../../base/promises.js'
-import type { PayloadCodec } from './codec.js'
-import { RecordCache, type RecordShape } from './records.js'
-import { hasSymbolData } from './symbol-keys.js'
-import { DEPTH_MAX, isKeyPreserved } from './values.js'
+import { isDigit } from '../../base/index-keys.ts'
+import { DATE_BYTES, EXTENSION_BYTES, OBJECT_BYTES, SLOT_BYTES } from '../../base/msgpack-scan.ts'
+import { ignoreRejection } from '../../base/promises.ts'
+import type { PayloadCodec } from './codec.ts'
+import { RecordCache, type RecordShape } from './records.ts'
+import { hasSymbolData } from './symbol-keys.ts'
+import { DEPTH_MAX, isKeyPreserved } from './values.ts'
 
 /** The estimated size of an encoded value, without its characters or bytes. The true size is at most three times that. */
 const VALUE_BYTES = 5

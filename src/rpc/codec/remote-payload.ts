@@ -3,12 +3,12 @@
  * refusal. Encoding never fails, because data that cannot be sent is left out. Decoding never fails, because an invalid
  * payload is ignored.
  */
-import { EMPTY_BYTES } from '../../base/bytes.js'
-import { failedCallOf } from '../../base/error-codes.js'
-import type { CallErrorCode, OverloadLimit, RefusalData, RemoteFailure } from '../../base/errors.js'
-import { schemaFaults } from '../../base/schemas/schema-faults.js'
-import { RevivalError } from './application-types.js'
-import type { PayloadCodec } from './codec.js'
+import { EMPTY_BYTES } from '../../base/bytes.ts'
+import { failedCallOf } from '../../base/error-codes.ts'
+import type { CallErrorCode, OverloadLimit, RefusalData, RemoteFailure } from '../../base/errors.ts'
+import { schemaFaults } from '../../base/schemas/schema-faults.ts'
+import { RevivalError } from './application-types.ts'
+import type { PayloadCodec } from './codec.ts'
 
 /** The bytes are valid until the codec is used again. */
 export function remoteFailureToPayload(codec: PayloadCodec, failure: RemoteFailure, bytesMax: number): Uint8Array {

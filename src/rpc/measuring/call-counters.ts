@@ -3,9 +3,9 @@
  * Cancellations, errors that the contract declares, and feeds that move with their key do not count as failures.
  */
 
-import { type CallErrorCode, declaredCode, isRpcError, markDeclared, type RpcError } from '../../base/errors.js'
-import { clip } from '../../base/names.js'
-import { CallerShares } from './caller-shares.js'
+import { type CallErrorCode, declaredCode, isRpcError, markDeclared, type RpcError } from '../../base/errors.ts'
+import { clip } from '../../base/names.ts'
+import { CallerShares } from './caller-shares.ts'
 
 /**
  * Bounds the table, because service names may come from HTTP clients. A further service replaces the least recently used

@@ -5,8 +5,8 @@
  * JavaScript does not reveal whether a promise is awaited. A call that is still in flight when its handler succeeds was
  * evidently not awaited, so it does not count. A call that ends earlier counts as awaited.
  */
-import { isRpcError } from '../../base/errors.js'
-import { ReceivedItems, type WaitWatcher } from '../streams/received-items.js'
+import { isRpcError } from '../../base/errors.ts'
+import { ReceivedItems, type WaitWatcher } from '../streams/received-items.ts'
 
 /** Bounds the periods that are kept for merging with a call that is still in flight. */
 const PERIODS_MAX = 64

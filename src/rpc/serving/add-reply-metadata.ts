@@ -1,10 +1,10 @@
 /** Lets a handler attach metadata to its reply. The source of the call delivers the metadata to the caller. */
-import { invalidInput } from '../../base/errors.js'
-import { checkValue, mustBe } from '../../base/options.js'
-import { nameOf } from '../api/call-request.js'
-import { HEADER_COUNT_MAX, HEADERS_BYTES_MAX } from '../wire/envelope.js'
-import { fitsInFrame, type ReplyMetadata } from '../wire/reply-metadata.js'
-import { activeCall } from './current-call.js'
+import { invalidInput } from '../../base/errors.ts'
+import { checkValue, mustBe } from '../../base/options.ts'
+import { nameOf } from '../api/call-request.ts'
+import { HEADER_COUNT_MAX, HEADERS_BYTES_MAX } from '../wire/envelope.ts'
+import { fitsInFrame, type ReplyMetadata } from '../wire/reply-metadata.ts'
+import { activeCall } from './current-call.ts'
 
 const isText = (value: unknown): boolean => typeof value === 'string' && !/\p{Surrogate}/u.test(value)
 const isEntry = (entry: unknown): boolean => Array.isArray(entry) && entry.length === 2 && entry.every(isText)

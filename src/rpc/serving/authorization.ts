@@ -3,12 +3,12 @@
  * allows the call; any other result, or a failure of the hook, refuses it.
  */
 
-import { captureContext } from '../../base/async-context.js'
-import { createFault, FaultLimiter } from '../../base/faults.js'
-import { messageOf } from '../../base/names.js'
-import { isThenable } from '../../base/promises.js'
-import type { IncomingCall } from './incoming-call.js'
-import type { Authorize, ServicesOptions } from './serving-options.js'
+import { captureContext } from '../../base/async-context.ts'
+import { createFault, FaultLimiter } from '../../base/faults.ts'
+import { messageOf } from '../../base/names.ts'
+import { isThenable } from '../../base/promises.ts'
+import type { IncomingCall } from './incoming-call.ts'
+import type { Authorize, ServicesOptions } from './serving-options.ts'
 
 /** A refused call. `reason` is the string that the hook returned, unless that string was empty. */
 export interface Denial {

@@ -1,5 +1,5 @@
 /** The public view of an incoming call, which handlers, middleware and the `authorize` hook receive. */
-import type { CallerIdentity } from '../wire/hello.js'
+import type { CallerIdentity } from '../wire/hello.ts'
 
 /** The context of an incoming call, as returned by `currentCall()`. */
 export interface CallContext {

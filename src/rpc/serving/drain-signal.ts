@@ -2,9 +2,9 @@
  * Provides `currentCall().drainSignal`, which notifies the running handlers of a service that the service is draining.
  * The signal is only a notification and does not cancel the calls.
  */
-import { captureContext } from '../../base/async-context.js'
-import { ChurnSet } from '../../base/churn-map.js'
-import { ShoalError } from '../../base/errors.js'
+import { captureContext } from '../../base/async-context.ts'
+import { ChurnSet } from '../../base/churn-map.ts'
+import { ShoalError } from '../../base/errors.ts'
 
 /** The signal of one call. */
 export interface DrainSignal {

@@ -4,11 +4,11 @@
  * once.
  */
 
-import { captureContext } from '../../base/async-context.js'
-import { ShoalError } from '../../base/errors.js'
-import { isBuiltIn } from '../../base/names.js'
-import { closeUnusedStreams } from '../streams/user-streams.js'
-import type { MiddlewareContext } from './call-context.js'
+import { captureContext } from '../../base/async-context.ts'
+import { ShoalError } from '../../base/errors.ts'
+import { isBuiltIn } from '../../base/names.ts'
+import { closeUnusedStreams } from '../streams/user-streams.ts'
+import type { MiddlewareContext } from './call-context.ts'
 
 /** One middleware. `await next()` runs the rest of the call and returns its result. */
 export type Layer<Context> = (context: Context, next: () => Promise<unknown>) => unknown

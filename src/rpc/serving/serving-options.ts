@@ -1,11 +1,11 @@
 /** The options that all stages of an incoming call share. */
-import type { Clock } from '../../base/clock.js'
-import type { Deadlines } from '../../base/deadlines.js'
-import type { UnexpectedError } from '../../base/error-places.js'
-import type { ShoalError } from '../../base/errors.js'
-import type { MemoryBudget } from '../../base/memory-budget.js'
-import type { CallContext } from './call-context.js'
-import type { Middleware } from './middleware.js'
+import type { Clock } from '../../base/clock.ts'
+import type { Deadlines } from '../../base/deadlines.ts'
+import type { UnexpectedError } from '../../base/error-places.ts'
+import type { ShoalError } from '../../base/errors.ts'
+import type { MemoryBudget } from '../../base/memory-budget.ts'
+import type { CallContext } from './call-context.ts'
+import type { Middleware } from './middleware.ts'
 
 /**
  * The result of the `authorize` hook. `true` allows the call. `false` or a string refuses the call with UNAUTHORIZED,

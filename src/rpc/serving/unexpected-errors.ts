@@ -4,9 +4,9 @@
  */
 
 import { isNativeError } from 'node:util/types'
-import type { UnexpectedError } from '../../base/error-places.js'
-import { isShoalError, tryOrUndefined } from '../../base/errors.js'
-import { failureText, tryText } from './handler-errors.js'
+import type { UnexpectedError } from '../../base/error-places.ts'
+import { isShoalError, tryOrUndefined } from '../../base/errors.ts'
+import { failureText, tryText } from './handler-errors.ts'
 
 const FRAMES_MAX = 30
 const FRAME_LENGTH_MAX = 512

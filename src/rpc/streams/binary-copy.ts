@@ -4,7 +4,7 @@
  */
 
 import { isArrayBuffer, isDataView, isMap, isSet } from 'node:util/types'
-import { copyOf } from '../../base/index-keys.js'
+import { copyOf } from '../../base/index-keys.ts'
 
 /** Limits the recursion. No deeper value can be sent to another node. */
 const DEPTH_MAX = 64

@@ -12,7 +12,7 @@ import {
   isPausedStreamx,
   type Lines,
   type NodeStream,
-} from './stream-kinds.js'
+} from './stream-kinds.ts'
 
 const BUFFER_BYTES_MAX = 2 ** 20
 const ITEM_BYTES_MIN = 16

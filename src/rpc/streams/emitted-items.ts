@@ -2,8 +2,8 @@
  * Reads a flowing stream of another library, such as Minipass or streamx. Such a stream keeps emitting items past its
  * own iterator, so all items are taken from the buffer. The iterator only drives the stream, and reports how it ends.
  */
-import type { EarlyItems } from './early-items.js'
-import type { NodeStream } from './stream-kinds.js'
+import type { EarlyItems } from './early-items.ts'
+import type { NodeStream } from './stream-kinds.ts'
 
 interface EmittedItemsOptions {
   readonly stream: NodeStream

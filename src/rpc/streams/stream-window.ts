@@ -4,7 +4,7 @@
  * it can fill a high-latency link. The bandwidth-delay product is measured as the data that arrives between a ping and
  * its pong.
  */
-import type { Credit } from '../wire/envelope.js'
+import type { Credit } from '../wire/envelope.ts'
 
 /** The initial window in items. */
 export const ITEMS_WINDOW = 256

@@ -13,13 +13,13 @@
  * 5. Every stream is either read or closed, unless its call did not run. Every Node.js stream gets an error listener,
  *    because an unhandled stream error exits the process.
  */
-import { captureContext } from '../../base/async-context.js'
-import type { Clock } from '../../base/clock.js'
-import { invalidArgument, RpcError } from '../../base/errors.js'
-import { messageOf } from '../../base/names.js'
-import type { CallRequest, InputArgument } from '../api/call-request.js'
-import { EarlyItems } from './early-items.js'
-import { EmittedItems } from './emitted-items.js'
+import { captureContext } from '../../base/async-context.ts'
+import type { Clock } from '../../base/clock.ts'
+import { invalidArgument, RpcError } from '../../base/errors.ts'
+import { messageOf } from '../../base/names.ts'
+import type { CallRequest, InputArgument } from '../api/call-request.ts'
+import { EarlyItems } from './early-items.ts'
+import { EmittedItems } from './emitted-items.ts'
 import {
   canFlow,
   has,
@@ -34,7 +34,7 @@ import {
   type NodeStream,
   type WebReader,
   type WebStream,
-} from './stream-kinds.js'
+} from './stream-kinds.ts'
 
 /** True for what `for await` can read: async generators, readable streams of Node.js and of the web. */
 export function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {

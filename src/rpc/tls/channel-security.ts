@@ -5,7 +5,7 @@
  * and a message for the operator.
  */
 import type { ConnectionOptions, TLSSocket, TlsOptions } from 'node:tls'
-import type { ConnectionProof, Refusal } from '../wire/hello.js'
+import type { ConnectionProof, Refusal } from '../wire/hello.ts'
 
 export interface ChannelSecurity {
   readonly kind: 'keys' | 'certificates'

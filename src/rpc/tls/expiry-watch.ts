@@ -3,10 +3,10 @@
  * connection can be opened, so calls start failing as the existing connections close.
  */
 
-import type { Clock, Timer } from '../../base/clock.js'
-import type { ShoalError } from '../../base/errors.js'
-import { createFault } from '../../base/faults.js'
-import type { TlsValidity } from './certificates.js'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { ShoalError } from '../../base/errors.ts'
+import { createFault } from '../../base/faults.ts'
+import type { TlsValidity } from './certificates.ts'
 
 interface ExpiryWatchOptions {
   readonly clock: Clock

@@ -4,10 +4,10 @@
  * proves that the peer belongs to the cluster, but not which node it is.
  */
 import type { ConnectionOptions, TLSSocket, TlsOptions } from 'node:tls'
-import { invalidOption } from '../../base/errors.js'
-import { builtinModule, runtimeName } from '../../base/platform.js'
-import { type ConnectionProof, NOTHING_PROVEN } from '../wire/hello.js'
-import { type ChannelSecurity, TLS_VERSION } from './channel-security.js'
+import { invalidOption } from '../../base/errors.ts'
+import { builtinModule, runtimeName } from '../../base/platform.ts'
+import { type ConnectionProof, NOTHING_PROVEN } from '../wire/hello.ts'
+import { type ChannelSecurity, TLS_VERSION } from './channel-security.ts'
 
 interface SharedKey {
   /** The PSK identity, which names the key on the wire without revealing it. */

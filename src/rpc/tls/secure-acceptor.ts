@@ -5,12 +5,12 @@
  */
 import type { Socket } from 'node:net'
 import type { Server, TLSSocket } from 'node:tls'
-import { formatHostPort } from '../../base/address.js'
-import type { LinkedList, ListNode } from '../../base/linked-list.js'
-import { builtinModule, runtimeName } from '../../base/platform.js'
-import type { ConnectionProof, Refusal } from '../wire/hello.js'
-import type { RpcLimits } from '../wire/limits.js'
-import { type ChannelSecurity, calleeHandshakeFault } from './channel-security.js'
+import { formatHostPort } from '../../base/address.ts'
+import type { LinkedList, ListNode } from '../../base/linked-list.ts'
+import { builtinModule, runtimeName } from '../../base/platform.ts'
+import type { ConnectionProof, Refusal } from '../wire/hello.ts'
+import type { RpcLimits } from '../wire/limits.ts'
+import { type ChannelSecurity, calleeHandshakeFault } from './channel-security.ts'
 
 /** An accepted connection that has not sent its hello yet. */
 export interface PendingConnection {

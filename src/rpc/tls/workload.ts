@@ -1,5 +1,5 @@
 /** Reads the workload of a certificate, which is a URI that all replicas share, such as a SPIFFE ID. */
-import { type DerElement, parseDer } from './der.js'
+import { type DerElement, parseDer } from './der.ts'
 
 const TAG = { extensions: 0xa3, uri: 0x86 }
 const ALT_NAMES_OID = '551d11'

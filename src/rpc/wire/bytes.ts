@@ -1,7 +1,7 @@
 /** Writes and reads the primitives of the RPC protocol: little-endian integers, and length-prefixed UTF-8 strings. */
 import { Buffer } from 'node:buffer'
-import { ByteCache } from '../../base/byte-cache.js'
-import { EMPTY_BYTES, tryUtf8Decode } from '../../base/bytes.js'
+import { ByteCache } from '../../base/byte-cache.ts'
+import { EMPTY_BYTES, tryUtf8Decode } from '../../base/bytes.ts'
 
 /** A range of a buffer, which is cheaper than a view. `FrameReader` reuses one such object for all its frames. */
 export interface Span {

@@ -4,9 +4,9 @@
  * request runs. The callee cannot know how long a request has waited in the socket buffer, so it relies on the caller's
  * cancel frame.
  */
-import { readU32, type Span } from './bytes.js'
-import { voidRequest } from './envelope.js'
-import { FrameKind, HEAD_BYTES, LENGTH_BYTES, MORE_FLAG, PREAMBLE_BYTES } from './frame.js'
+import { readU32, type Span } from './bytes.ts'
+import { voidRequest } from './envelope.ts'
+import { FrameKind, HEAD_BYTES, LENGTH_BYTES, MORE_FLAG, PREAMBLE_BYTES } from './frame.ts'
 
 /** Input that is read after a longer gap than this may have waited in the socket buffer. */
 export const PAUSE_MS = 50

@@ -3,7 +3,7 @@
  * and assigns a number, and later requests carry only the number. Once the table is full, the names of further methods
  * are sent with each request.
  */
-import type { ByteBudget } from './memory.js'
+import type { ByteBudget } from './memory.ts'
 
 export const METHOD_TABLE_ENTRIES_MAX = 4_096
 /** The method number that means that the names are in the request and not in the table. */

@@ -2,8 +2,8 @@
  * Encodes and decodes the body of a reply metadata frame. Reply metadata travels beside a result, in the way that
  * headers travel beside the arguments, and has the same limits. Decoding never throws.
  */
-import { ByteReader, type ByteWriter, type Span } from './bytes.js'
-import { HEADER_COUNT_MAX, HEADERS_BYTES_MAX } from './envelope.js'
+import { ByteReader, type ByteWriter, type Span } from './bytes.ts'
+import { HEADER_COUNT_MAX, HEADERS_BYTES_MAX } from './envelope.ts'
 
 /** The names and values that a handler has attached to its reply, in order. A name can occur more than once. */
 export type ReplyMetadata = readonly (readonly [name: string, value: string])[]

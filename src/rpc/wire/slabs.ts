@@ -1,5 +1,5 @@
 /** The pools of reusable buffers, called slabs, that all connections of a node share. */
-import { newBytes } from './bytes.js'
+import { newBytes } from './bytes.ts'
 
 const SLAB_BYTES_MIN = 4_096
 /** A larger slab is not returned to the pool. */

@@ -2,10 +2,10 @@
 import { fileURLToPath } from 'node:url'
 import cron from 'node-cron'
 import { afterEach, expect, it, vi } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import { cronCoordinator, runOnce } from '../../../src/once/index.js'
-import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
-import { until } from '../../support/until.js'
+import { createNode } from '../../../src/index.ts'
+import { cronCoordinator, runOnce } from '../../../src/once/index.ts'
+import { parseMetrics, sampleValue } from '../../support/observability/prometheus.ts'
+import { until } from '../../support/until.ts'
 
 const TASK_FILE = fileURLToPath(new URL('../../support/add-ons/cron-background-task.mjs', import.meta.url))
 const OUTCOME_BY_ENDING = { returns: 'succeeded', throws: 'failed', SIGKILL: 'failed', SIGTERM: 'lost' }

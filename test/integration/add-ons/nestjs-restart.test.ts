@@ -2,10 +2,10 @@
 import { EventPattern } from '@nestjs/microservices'
 import { firstValueFrom } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { type ShoalClient, type ShoalContext, ShoalRecord, ShoalServer } from '../../../src/nestjs/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type HandlerEntry, moduleOf, NestApps } from '../../support/add-ons/nest-apps.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { type ShoalClient, type ShoalContext, ShoalRecord, ShoalServer } from '../../../src/nestjs/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { type HandlerEntry, moduleOf, NestApps } from '../../support/add-ons/nest-apps.ts'
 
 const apps = new NestApps()
 let net: TestNetwork

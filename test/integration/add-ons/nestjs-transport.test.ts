@@ -6,11 +6,11 @@ import { NestFactory } from '@nestjs/core'
 import { ClientsModule, EventPattern, MessagePattern, RpcException } from '@nestjs/microservices'
 import { firstValueFrom, from, lastValueFrom, NEVER, type Observable, of, Subject, throwError, toArray } from 'rxjs'
 import { afterEach, expect, it, vi } from 'vitest'
-import { RpcError } from '../../../src/index.js'
-import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.js'
-import { type HandlerEntry, moduleOf, NestApps } from '../../support/add-ons/nest-apps.js'
-import { codeOf, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+import { RpcError } from '../../../src/index.ts'
+import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.ts'
+import { type HandlerEntry, moduleOf, NestApps } from '../../support/add-ons/nest-apps.ts'
+import { codeOf, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 const apps = new NestApps()

@@ -7,11 +7,11 @@ import { NestFactory } from '@nestjs/core'
 import { type ClientProxy, ClientsModule, EventPattern, RpcException } from '@nestjs/microservices'
 import { firstValueFrom, from, lastValueFrom, materialize, NEVER, Observable, range, toArray } from 'rxjs'
 import { afterEach, expect, it } from 'vitest'
-import { type ApiStub, isRpcError, type OutgoingMiddleware } from '../../../src/index.js'
-import { ShoalClient, type ShoalContext, ShoalRecord, ShoalServer } from '../../../src/nestjs/index.js'
-import { moduleOf, NestApps } from '../../support/add-ons/nest-apps.js'
-import { rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { type ApiStub, isRpcError, type OutgoingMiddleware } from '../../../src/index.ts'
+import { ShoalClient, type ShoalContext, ShoalRecord, ShoalServer } from '../../../src/nestjs/index.ts'
+import { moduleOf, NestApps } from '../../support/add-ons/nest-apps.ts'
+import { rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 const apps = new NestApps()

@@ -1,13 +1,13 @@
 /** The transactional outbox of `docs/guide/outbox.md`, with a real SQLite table and nodes on loopback. */
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { createShopDatabase, outboxRows, placeOrder, relaySource } from '../../support/docs/outbox-recipe.js'
-import { loadRelay } from '../../support/docs/outbox-relay.js'
-import { hasSqlite, type SqliteDatabase } from '../../support/docs/sqlite.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
-import { gate, until } from '../../support/until.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { createShopDatabase, outboxRows, placeOrder, relaySource } from '../../support/docs/outbox-recipe.ts'
+import { loadRelay } from '../../support/docs/outbox-relay.ts'
+import { hasSqlite, type SqliteDatabase } from '../../support/docs/sqlite.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
+import { gate, until } from '../../support/until.ts'
 
 describe.skipIf(!hasSqlite())('the transactional outbox of the guide', () => {
   const cluster = new CliCluster()

@@ -2,12 +2,12 @@
 import type { Server } from 'socket.io'
 import type { Socket as Client } from 'socket.io-client'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { trackPresence } from '../../../examples/socket-io/presence.js'
-import { limitChat } from '../../../examples/socket-io/rate-limit.js'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { heard, SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { until } from '../../support/until.js'
+import { trackPresence } from '../../../examples/socket-io/presence.ts'
+import { limitChat } from '../../../examples/socket-io/rate-limit.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { heard, SocketIoServers } from '../../support/add-ons/socket-io-servers.ts'
+import { until } from '../../support/until.ts'
 
 type Recipe = (io: Server, node: ShoalNode) => unknown
 

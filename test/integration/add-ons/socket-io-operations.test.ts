@@ -10,10 +10,10 @@ import { Server, type Socket } from 'socket.io'
 import type { Socket as Client } from 'socket.io-client'
 import { build } from 'tsup'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
-import { createAdapter } from '../../../src/socket-io/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { heard, type Release, SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { gate, until } from '../../support/until.js'
+import { createAdapter } from '../../../src/socket-io/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { heard, type Release, SocketIoServers } from '../../support/add-ons/socket-io-servers.ts'
+import { gate, until } from '../../support/until.ts'
 
 type Three<T> = [T, T, T]
 const ROOT = resolve(import.meta.dirname, '../../..')

@@ -2,9 +2,9 @@
 import type { Server, Socket } from 'socket.io'
 import type { Socket as Client } from 'socket.io-client'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { heard, RELEASES, SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { gate, until } from '../../support/until.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { heard, RELEASES, SocketIoServers } from '../../support/add-ons/socket-io-servers.ts'
+import { gate, until } from '../../support/until.ts'
 
 describe.each(RELEASES)('with the %s Socket.IO', (_name, release) => {
   const all = new SocketIoServers(release)

@@ -6,10 +6,10 @@ import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import type { Server } from 'socket.io'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { closeOnSignal, type ShoalNode } from '../../../src/index.js'
-import { heard, RELEASES, SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { onFault, TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+import { closeOnSignal, type ShoalNode } from '../../../src/index.ts'
+import { heard, RELEASES, SocketIoServers } from '../../support/add-ons/socket-io-servers.ts'
+import { onFault, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const TEN_MINUTES = 600_000
 const TRANSPORTS = [['polling'], ['websocket'], ['polling', 'websocket']]

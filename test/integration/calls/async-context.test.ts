@@ -3,9 +3,9 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterEach, describe, expect, it } from 'vitest'
-import { type CallContext, currentCall, type Middleware, type NodeOptions } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { type CallContext, currentCall, type Middleware, type NodeOptions } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const tenant = new AsyncLocalStorage<string>()
 /** Describes the async context of the running code. */

@@ -1,9 +1,9 @@
 /** What the user learns from a failed call: which method, how long it waited, and from where it was called. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import type { ShoalNode } from '../../../src/index.js'
-import { defineService, isRpcError, method, type RpcError } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { defineService, isRpcError, method, type RpcError } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let web: ShoalNode

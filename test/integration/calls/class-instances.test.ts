@@ -2,9 +2,9 @@
 import { Readable } from 'node:stream'
 import { afterEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 class Row {
   readonly id: number = 1

@@ -3,9 +3,9 @@ import dns from 'node:dns'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { systemRuntime } from '../../../src/base/runtime.js'
-import { startClient } from '../../../src/client/create-client.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { systemRuntime } from '../../../src/base/runtime.ts'
+import { startClient } from '../../../src/client/create-client.ts'
 import {
   type Client,
   type ClientOptions,
@@ -16,10 +16,10 @@ import {
   type NodeOptions,
   type ShoalNode,
   stream,
-} from '../../../src/index.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { NameServer, type SrvRecord } from '../../support/network/name-server.js'
-import { gate, until } from '../../support/until.js'
+} from '../../../src/index.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { NameServer, type SrvRecord } from '../../support/network/name-server.ts'
+import { gate, until } from '../../support/until.ts'
 
 const KEYS = [Buffer.alloc(32, 1).toString('base64')]
 const OTHER_KEYS = [Buffer.alloc(32, 2).toString('base64')]

@@ -1,9 +1,9 @@
 /** Two versions of a contract run side by side, as during a deployment. Each call reaches a compatible instance. */
 import { afterEach, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../src/index.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const Old = defineService(
   'reports',

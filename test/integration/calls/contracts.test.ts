@@ -12,8 +12,8 @@ import {
   type RpcError,
   type ServiceImpl,
   type ShoalNode,
-} from '../../../src/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.js'
+} from '../../../src/index.ts'
+import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const Orders = defineService(
   'orders',

@@ -1,8 +1,8 @@
 /** `leave` lets the outgoing calls of a node finish, for example those of an HTTP gateway. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const RUN_MS = 300
 const nodes = new TestNodes()

@@ -3,9 +3,9 @@
  * the test.
  */
 import { afterEach, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import type { NodeOptions } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import type { NodeOptions } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const DRAIN = { drain: 120_000 }
 const nodes = new TestNodes()

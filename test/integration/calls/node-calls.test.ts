@@ -1,8 +1,8 @@
 /** Local and remote calls through the public API, with real sockets in one process. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { currentCall, defineService, isRpcError, method, type ShoalNode } from '../../../src/index.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { currentCall, defineService, isRpcError, method, type ShoalNode } from '../../../src/index.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 interface User {
   readonly id: string

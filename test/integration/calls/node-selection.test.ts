@@ -1,9 +1,9 @@
 /** How a call selects its instance: by version, filter, key, policy and health. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { type CallOptions, defineService, isRpcError, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { type CallOptions, defineService, isRpcError, method, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

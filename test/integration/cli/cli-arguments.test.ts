@@ -3,9 +3,9 @@ import { writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
-import { until } from '../../support/until.js'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
+import { until } from '../../support/until.ts'
 
 const cluster = new CliCluster()
 let received: unknown[] = []

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { completionScript } from '../../../src/cli/commands/completion.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
+import { completionScript } from '../../../src/cli/commands/completion.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
 
 /** For each shell, a command that prints the completions of the line in `$LINE`. */
 const ASK = {

@@ -1,11 +1,11 @@
 /** Tests `shoal doctor` against real nodes on loopback that are misconfigured or stalled. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.js'
-import { eventually, refusingAddress } from '../../support/cli/run-cli.js'
-import { doctorFailures } from '../../support/cli/run-doctor.js'
-import { NodeProcesses } from '../../support/nodes/node-process.js'
-import { until } from '../../support/until.js'
+import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
+import { eventually, refusingAddress } from '../../support/cli/run-cli.ts'
+import { doctorFailures } from '../../support/cli/run-doctor.ts'
+import { NodeProcesses } from '../../support/nodes/node-process.ts'
+import { until } from '../../support/until.ts'
 
 const [KEY, OTHER_KEY] = [1, 2].map((byte) => Buffer.alloc(32, byte).toString('base64'))
 const nodes: ShoalNode[] = []

@@ -1,10 +1,10 @@
 /** Tests the `publish` and `listen` commands against a node on loopback. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { publishEvent } from '../../../src/cli/commands/publish.js'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { runCli } from '../../support/cli/run-cli.js'
-import { until } from '../../support/until.js'
+import { publishEvent } from '../../../src/cli/commands/publish.ts'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { runCli } from '../../support/cli/run-cli.ts'
+import { until } from '../../support/until.ts'
 
 let node: ShoalNode
 const run = (words: readonly string[], screen = recordingScreen()): Promise<void> =>

@@ -2,12 +2,12 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { createNode, type NodeOptions } from '../../../src/index.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { eventually, OPERATOR_TOKEN, runCli } from '../../support/cli/run-cli.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { createNode, type NodeOptions } from '../../../src/index.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { eventually, OPERATOR_TOKEN, runCli } from '../../support/cli/run-cli.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
+import { until } from '../../support/until.ts'
 
 const PAGE = 'docs/reference/cli.md'
 

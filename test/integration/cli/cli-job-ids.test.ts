@@ -1,10 +1,10 @@
 /** Tests that a command which joins the cluster never becomes a holder of job IDs. Nodes on loopback. */
 import { expect, it } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import { runOnce } from '../../../src/once/index.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { runCli } from '../../support/cli/run-cli.js'
-import { until } from '../../support/until.js'
+import { createNode } from '../../../src/index.ts'
+import { runOnce } from '../../../src/once/index.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { runCli } from '../../support/cli/run-cli.ts'
+import { until } from '../../support/until.ts'
 
 it('emits a fault for the job IDs of a leaving node if the only other member is shoal listen', async () => {
   await using node = await createNode({ cluster: 'shop', bind: '127.0.0.1:0' })

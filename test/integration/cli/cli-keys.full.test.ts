@@ -5,12 +5,12 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import type { NodeOptions, ShoalNode } from '../../../src/index.js'
-import { fingerprintOf } from '../../../src/node/diagnostics/key-transfer.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { gate, until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import type { NodeOptions, ShoalNode } from '../../../src/index.ts'
+import { fingerprintOf } from '../../../src/node/diagnostics/key-transfer.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { gate, until } from '../../support/until.ts'
 
 const [OLD, NEW] = [randomBytes(32).toString('base64'), randomBytes(32).toString('base64')]
 const env = { SHOAL_NEW_KEY: NEW }

@@ -1,10 +1,10 @@
 /** Tests the `watch`, `top`, `bench` and `services` commands against nodes on loopback. */
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { eventually, runCli } from '../../support/cli/run-cli.js'
-import { gate, holdsFor, until } from '../../support/until.js'
+import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { eventually, runCli } from '../../support/cli/run-cli.ts'
+import { gate, holdsFor, until } from '../../support/until.ts'
 
 const nodes: ShoalNode[] = []
 

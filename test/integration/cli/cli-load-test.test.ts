@@ -1,13 +1,13 @@
 /** Tests `shoal bench` with a method and with `--join` against nodes on loopback. */
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { readArguments } from '../../../src/cli/load/load-arguments.js'
-import { currentCall, defineService, method, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { temporaryFile } from '../../support/temporary-file.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { readArguments } from '../../../src/cli/load/load-arguments.ts'
+import { currentCall, defineService, method, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
+import { until } from '../../support/until.ts'
 
 const Users = defineService(
   'users',

@@ -1,8 +1,8 @@
 /** Tests `drain --local` and `resume --local`. test/process/deploys/deploy.test.ts covers `--pid` with separate processes. */
 import { afterEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { refusingAddress } from '../../support/cli/run-cli.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { refusingAddress } from '../../support/cli/run-cli.ts'
 
 const cluster = new CliCluster()
 const failed = (code: number, text: string) => ({ code, err: expect.stringContaining(text) })

@@ -2,13 +2,13 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { createNode, currentCall } from '../../../src/index.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { eventually } from '../../support/cli/run-cli.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
-import { gate, until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { createNode, currentCall } from '../../../src/index.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { eventually } from '../../support/cli/run-cli.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
+import { gate, until } from '../../support/until.ts'
 
 const cluster = new CliCluster()
 const failed = (code: number, text: string) => ({ code, err: expect.stringContaining(text) })

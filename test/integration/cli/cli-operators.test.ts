@@ -1,9 +1,9 @@
 /** Tests the commands that change nodes against nodes with and without the option `operators`. */
 import { randomBytes } from 'node:crypto'
 import { afterEach, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { currentCall } from '../../../src/index.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { currentCall } from '../../../src/index.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
 
 const TOKEN = 'another-token-0123456789'
 const NO_TOKEN = { SHOAL_OPERATOR_TOKENS: undefined }

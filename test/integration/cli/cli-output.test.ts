@@ -1,9 +1,9 @@
 /** Tests the commands that the CLI suggests, the errors of calls, and commands that have the name of a node. */
 import { spawnSync } from 'node:child_process'
 import { afterEach, describe, expect, it } from 'vitest'
-import { createSuggest, decodeEscapes, quoteJson } from '../../../src/cli/suggestion.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { temporaryFile } from '../../support/temporary-file.js'
+import { createSuggest, decodeEscapes, quoteJson } from '../../../src/cli/suggestion.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
 
 const cluster = new CliCluster()
 afterEach(() => cluster.close())

@@ -1,10 +1,10 @@
 /** Tests the `runs` command against nodes that use `shoal/once`. */
 import { expect, it } from 'vitest'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { keepOne, runOnce } from '../../../src/once/index.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { runCli } from '../../support/cli/run-cli.js'
-import { until } from '../../support/until.js'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { keepOne, runOnce } from '../../../src/once/index.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { runCli } from '../../support/cli/run-cli.ts'
+import { until } from '../../support/until.ts'
 
 async function runs({ address }: ShoalNode): Promise<string[]> {
   const screen = recordingScreen()

@@ -1,10 +1,10 @@
 /** Tests what `top`, `services` and `doctor` say about services and consumer groups, against nodes on loopback. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import type { MapVertex } from '../../../src/cli/service-map/service-map-view.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { eventually } from '../../support/cli/run-cli.js'
-import { until } from '../../support/until.js'
+import type { MapVertex } from '../../../src/cli/service-map/service-map-view.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { eventually } from '../../support/cli/run-cli.ts'
+import { until } from '../../support/until.ts'
 
 const cluster = new CliCluster()
 afterEach(() => cluster.close())

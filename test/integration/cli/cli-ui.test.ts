@@ -1,11 +1,11 @@
 /** Tests the `ui` command without a browser: the access control of its server, and the views that it sends. */
 import { request } from 'node:http'
 import { afterEach, expect, it } from 'vitest'
-import type { PageView } from '../../../src/cli/ui/page-view.js'
-import { type RecordingScreen, recordingScreen } from '../../support/cli/recording-screen.js'
-import { runCli } from '../../support/cli/run-cli.js'
-import { stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import type { PageView } from '../../../src/cli/ui/page-view.ts'
+import { type RecordingScreen, recordingScreen } from '../../support/cli/recording-screen.ts'
+import { runCli } from '../../support/cli/run-cli.ts'
+import { stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
 const cluster = new TestNodes()

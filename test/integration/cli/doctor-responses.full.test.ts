@@ -1,11 +1,11 @@
 /** Tests `shoal doctor` against nodes with expiring certificates, and against a node that sends malformed responses. */
 import { afterEach, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.js'
-import { eventually } from '../../support/cli/run-cli.js'
-import { doctorFailures, doctorFindings } from '../../support/cli/run-doctor.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
+import { eventually } from '../../support/cli/run-cli.ts'
+import { doctorFailures, doctorFindings } from '../../support/cli/run-doctor.ts'
+import { until } from '../../support/until.ts'
 
 const HOUR_MS = 3_600_000
 const nodes: ShoalNode[] = []

@@ -1,14 +1,14 @@
 /** The encodings of the files from which commands and nodes read their settings. */
 import { X509Certificate } from 'node:crypto'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { systemRuntime } from '../../../src/base/runtime.js'
-import { runCommand } from '../../../src/cli/command-line.js'
-import { createClient } from '../../../src/index.js'
-import { startNode } from '../../../src/node/create-node.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { temporaryFile } from '../../support/temporary-file.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { systemRuntime } from '../../../src/base/runtime.ts'
+import { runCommand } from '../../../src/cli/command-line.ts'
+import { createClient } from '../../../src/index.ts'
+import { startNode } from '../../../src/node/create-node.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
 
 const KEY = Buffer.alloc(32, 7).toString('base64')
 const authority = new CertificateAuthority()

@@ -5,11 +5,11 @@ import { getRequestListener } from '@hono/node-server'
 import Fastify from 'fastify'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createGateway, type Gateway } from '../../../src/http/index.js'
-import * as shoal from '../../../src/index.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { LeavingClients } from '../../support/http/leaving-clients.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway, type Gateway } from '../../../src/http/index.ts'
+import * as shoal from '../../../src/index.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { LeavingClients } from '../../support/http/leaving-clients.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 

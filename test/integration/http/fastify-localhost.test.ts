@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import Fastify from 'fastify'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { closeOnSignal } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, holdsFor, until } from '../../support/until.js'
+import { closeOnSignal } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, holdsFor, until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

@@ -2,12 +2,12 @@
 import type { Socket } from 'node:net'
 import { Readable } from 'node:stream'
 import { afterEach, expect, it, vi } from 'vitest'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, stream } from '../../../src/index.js'
-import { collect, FeedSource, Feeds } from '../../support/http/feed-source.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { onFault, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, stream } from '../../../src/index.ts'
+import { collect, FeedSource, Feeds } from '../../support/http/feed-source.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { onFault, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 const servers = new WebServers()

@@ -5,12 +5,12 @@ import { connect, createServer as createHttp2Server } from 'node:http2'
 import type { AddressInfo, Server } from 'node:net'
 import type { Readable } from 'node:stream'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import { createGateway, type Gateway } from '../../../src/http/index.js'
-import { closeOnSignal, currentCall, defineService, stream } from '../../../src/index.js'
-import { SERVERS } from '../../support/http/bank-servers.js'
-import { collect, EVENTS } from '../../support/http/feed-source.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+import { createGateway, type Gateway } from '../../../src/http/index.ts'
+import { closeOnSignal, currentCall, defineService, stream } from '../../../src/index.ts'
+import { SERVERS } from '../../support/http/bank-servers.ts'
+import { collect, EVENTS } from '../../support/http/feed-source.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const Chat = defineService(
   'chat',

@@ -1,11 +1,11 @@
 /** Request bodies on real connections: slow forms, and requests that the Fetch API cannot send. */
 import { afterEach, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, method } from '../../../src/index.js'
-import { part } from '../../support/http/http-bodies.js'
-import { exchange, WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, method } from '../../../src/index.ts'
+import { part } from '../../support/http/http-bodies.ts'
+import { exchange, WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const nodes = new TestNodes()
 const servers = new WebServers()

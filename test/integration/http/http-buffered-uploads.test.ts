@@ -5,10 +5,10 @@ import { buffer } from 'node:stream/consumers'
 import Fastify from 'fastify'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, method } from '../../../src/index.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, method } from '../../../src/index.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 const http = { route: 'POST /files', maxBodyBytes: 50e6 } as const

@@ -13,10 +13,10 @@ import { cors as honoCors } from 'hono/cors'
 import { Hono as Hono4 } from 'hono-4'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.js'
-import { currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { onFault, TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.ts'
+import { currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { onFault, TestNodes } from '../../support/nodes/test-nodes.ts'
 
 declare module 'fastify' {
   interface Session {

@@ -1,7 +1,7 @@
 /** How the HTTP gateway (`createGateway`) maps requests to calls, and results and errors to responses. */
 import { afterEach, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
+import { createGateway, type GatewayOptions } from '../../../src/http/index.ts'
 import {
   type Contract,
   defineService,
@@ -9,10 +9,10 @@ import {
   type NodeOptions,
   type StandardSchemaV1,
   stream,
-} from '../../../src/index.js'
-import { exchange, json, Shop, shop, WebServers } from '../../support/http/http-shop.js'
-import { onFault, TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+} from '../../../src/index.ts'
+import { exchange, json, Shop, shop, WebServers } from '../../support/http/http-shop.ts'
+import { onFault, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 const servers = new WebServers()

@@ -10,10 +10,10 @@ import { deserialize, serialize } from 'node:v8'
 import Fastify from 'fastify'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type Gateway } from '../../../src/http/index.js'
-import { defineService, method, type NodeOptions } from '../../../src/index.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway, type Gateway } from '../../../src/http/index.ts'
+import { defineService, method, type NodeOptions } from '../../../src/index.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 const output = z.object({ digest: z.string(), areWholeBuffers: z.boolean() })

@@ -1,6 +1,6 @@
 /** Every combination of server, observing middleware and request body. The fast suite runs a sample. */
 import { it } from 'vitest'
-import { checkHttp2, HTTP2_ROWS, HTTP2_TITLE } from '../../support/http/http2-bodies.js'
+import { checkHttp2, HTTP2_ROWS, HTTP2_TITLE } from '../../support/http/http2-bodies.ts'
 import {
   checkPausing,
   checkReading,
@@ -8,8 +8,8 @@ import {
   PAUSING_TITLE,
   READING_ROWS,
   READING_TITLE,
-} from '../../support/http/intercepted-bodies.js'
-import { FileCluster, ROW_TITLE, ROWS } from '../../support/http/observed-bodies.js'
+} from '../../support/http/intercepted-bodies.ts'
+import { FileCluster, ROW_TITLE, ROWS } from '../../support/http/observed-bodies.ts'
 
 const cluster = new FileCluster()
 

@@ -9,9 +9,9 @@ import { Hono, type MiddlewareHandler } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import { etag } from 'hono/etag'
 import { describe, expect, it } from 'vitest'
-import { SharedBody } from '../../../src/http/adapters/shared-body.js'
-import { exchange } from '../../support/http/http-shop.js'
-import { checkHttp2, HTTP2_ROWS, HTTP2_TITLE } from '../../support/http/http2-bodies.js'
+import { SharedBody } from '../../../src/http/adapters/shared-body.ts'
+import { exchange } from '../../support/http/http-shop.ts'
+import { checkHttp2, HTTP2_ROWS, HTTP2_TITLE } from '../../support/http/http2-bodies.ts'
 import {
   checkPausing,
   checkReading,
@@ -19,7 +19,7 @@ import {
   PAUSING_TITLE,
   READING_ROWS,
   READING_TITLE,
-} from '../../support/http/intercepted-bodies.js'
+} from '../../support/http/intercepted-bodies.ts'
 import {
   checksumOf,
   FileCluster,
@@ -27,7 +27,7 @@ import {
   ROW_TITLE,
   ROWS,
   SERVERS,
-} from '../../support/http/observed-bodies.js'
+} from '../../support/http/observed-bodies.ts'
 
 const cluster = new FileCluster()
 const { servers, faults } = cluster

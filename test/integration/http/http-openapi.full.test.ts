@@ -9,12 +9,12 @@ import openapiTS, { astToString } from 'openapi-typescript'
 import ts from 'typescript'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, isRpcError, method, type RpcError, type ShoalNode } from '../../../src/index.js'
-import { json, Shop, shop, WebServers } from '../../support/http/http-shop.js'
-import { checkShop } from '../../support/http/http-suite.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, isRpcError, method, type RpcError, type ShoalNode } from '../../../src/index.ts'
+import { json, Shop, shop, WebServers } from '../../support/http/http-shop.ts'
+import { checkShop } from '../../support/http/http-suite.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
 
 const INFO = { title: 'Shop', version: '1.2.0' }
 const nodes = new TestNodes()

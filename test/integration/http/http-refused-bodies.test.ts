@@ -8,8 +8,8 @@ import { buffer, text } from 'node:stream/consumers'
 import { createGunzip, gzipSync } from 'node:zlib'
 import Fastify from 'fastify'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { NODE_SERVERS, sendRefusedTwice } from '../../support/http/intercepted-bodies.js'
-import { checksumOf, FileCluster, SERVERS } from '../../support/http/observed-bodies.js'
+import { NODE_SERVERS, sendRefusedTwice } from '../../support/http/intercepted-bodies.ts'
+import { checksumOf, FileCluster, SERVERS } from '../../support/http/observed-bodies.ts'
 
 const cluster = new FileCluster()
 const { servers } = cluster

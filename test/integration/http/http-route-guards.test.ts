@@ -10,10 +10,10 @@ import Fastify, { type FastifyInstance, type FastifyRequest, type FastifyServerO
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, method, type ShoalNode } from '../../../src/index.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, method, type ShoalNode } from '../../../src/index.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 const express4 = createRequire(import.meta.url)('express-4')

@@ -7,11 +7,11 @@ import Fastify from 'fastify'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type Gateway, type GatewayOptions } from '../../../src/http/index.js'
-import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { ShoalServer } from '../../../src/nestjs/index.js'
-import { json, WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway, type Gateway, type GatewayOptions } from '../../../src/http/index.ts'
+import { defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { ShoalServer } from '../../../src/nestjs/index.ts'
+import { json, WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 const VERSION = { version: '1.0.0' }

@@ -8,12 +8,12 @@ import { getRequestListener } from '@hono/node-server'
 import Fastify from 'fastify'
 import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
-import type { ShoalNode } from '../../../src/index.js'
-import { WebServer } from '../../../src/node/shutdown/web-server.js'
-import { CHUNK_BYTES, json, Shop, shop, WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { createGateway, type GatewayOptions } from '../../../src/http/index.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import { WebServer } from '../../../src/node/shutdown/web-server.ts'
+import { CHUNK_BYTES, json, Shop, shop, WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 const nodes = new TestNodes()

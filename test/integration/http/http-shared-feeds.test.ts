@@ -9,10 +9,10 @@ import { getRequestListener } from '@hono/node-server'
 import Fastify, { type FastifyRequest } from 'fastify'
 import { Hono } from 'hono'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { createGateway } from '../../../src/http/index.js'
-import { closeOnSignal, type ShoalNode } from '../../../src/index.js'
-import { collect, EVENTS, FeedSource, Feeds, feedCounts, LINES, suspended } from '../../support/http/feed-source.js'
-import { onFault, TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { closeOnSignal, type ShoalNode } from '../../../src/index.ts'
+import { collect, EVENTS, FeedSource, Feeds, feedCounts, LINES, suspended } from '../../support/http/feed-source.ts'
+import { onFault, TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 const nodes = new TestNodes()

@@ -5,11 +5,11 @@ import { connect, type Socket } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
 import Fastify from 'fastify'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { createGateway, type Gateway } from '../../../src/http/index.js'
-import { defineService, stream } from '../../../src/index.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { createGateway, type Gateway } from '../../../src/http/index.ts'
+import { defineService, stream } from '../../../src/index.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const Files = defineService('files', { version: '1.0.0' }, { get: stream({ http: 'GET /file', timeout: 200 }) })
 const SERVERS: Record<string, (gateway: Gateway) => Server | Promise<Server>> = {

@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, it } from 'vitest'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, stream } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, stream } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 const Rows = defineService('rows', { version: '1.0.0' }, { list: stream<[], string>({ http: 'GET /rows' }) })
 

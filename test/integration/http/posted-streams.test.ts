@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
-import { closeOnSignal, createClient } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+import { closeOnSignal, createClient } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

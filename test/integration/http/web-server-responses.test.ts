@@ -6,8 +6,8 @@ import type { AddressInfo, Server } from 'node:net'
 import type { Readable, Writable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type CloseOnSignalOptions, closeOnSignal } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { type CloseOnSignalOptions, closeOnSignal } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 /** More than the socket buffers of the OS can hold. */
 const LARGE = Buffer.alloc(24_000_000)

@@ -6,10 +6,10 @@ import { createServer as createHttpsServer } from 'node:https'
 import { type AddressInfo, connect, type Server as NetServer, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { afterEach, expect, it, vi } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { closeOnSignal, type ShoalNode } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { closeOnSignal, type ShoalNode } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 const opened: Socket[] = []

@@ -3,9 +3,9 @@ import { createSocket } from 'node:dgram'
 import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import { fakeLookup } from '../../support/network/fake-lookup.js'
-import { memberOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { fakeLookup } from '../../support/network/fake-lookup.ts'
+import { memberOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const [OWN, MAPPED] = ['127.0.0.21', '127.0.0.22']
 const nodes = new TestNodes()

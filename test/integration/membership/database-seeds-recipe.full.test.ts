@@ -1,11 +1,11 @@
 /** Runs the networking guide's recipe for seeds from a table, with real sockets and PostgreSQL. */
 import pg from 'pg'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.js'
-import { recipeText, runCode } from '../../support/docs/recipe.js'
-import { freePort } from '../../support/network/free-ports.js'
-import { until } from '../../support/until.js'
+import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.ts'
+import { recipeText, runCode } from '../../support/docs/recipe.ts'
+import { freePort } from '../../support/network/free-ports.ts'
+import { until } from '../../support/until.ts'
 
 interface Program {
   readonly node: ShoalNode

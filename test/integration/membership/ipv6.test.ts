@@ -1,10 +1,10 @@
 /** IPv6 and dual-stack sockets on loopback. The tests are skipped with a warning on a host without IPv6. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.js'
-import { ownV6Address, TestResolver, v6Missing } from '../../support/network/test-resolver.js'
-import { memberOf, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.ts'
+import { ownV6Address, TestResolver, v6Missing } from '../../support/network/test-resolver.ts'
+import { memberOf, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const missing = v6Missing()
 const cleanups: (() => Promise<void>)[] = []

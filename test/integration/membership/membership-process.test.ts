@@ -4,12 +4,12 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
-import { type Bundle, bundle } from '../../../harness/bundle.js'
-import { tryParseHostPort } from '../../../src/base/address.js'
-import { Envelope } from '../../../src/membership/net/envelope.js'
-import { encodeMessage } from '../../../src/membership/wire/encode.js'
-import { MembershipCluster } from '../../support/membership/membership-node.js'
-import type { WorkerOrder, WorkerReport } from '../../support/membership/membership-worker.js'
+import { type Bundle, bundle } from '../../../harness/bundle.ts'
+import { tryParseHostPort } from '../../../src/base/address.ts'
+import { Envelope } from '../../../src/membership/net/envelope.ts'
+import { encodeMessage } from '../../../src/membership/wire/encode.ts'
+import { MembershipCluster } from '../../support/membership/membership-node.ts'
+import type { WorkerOrder, WorkerReport } from '../../support/membership/membership-worker.ts'
 
 const LIMIT_MS = 20_000
 

@@ -3,12 +3,12 @@ import { getServers, setServers } from 'node:dns/promises'
 import files from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import type { MembershipOptions } from '../../../src/membership/index.js'
-import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.js'
-import { NameServer, RESPONSE_CODES } from '../../support/network/name-server.js'
-import { TestResolver } from '../../support/network/test-resolver.js'
-import { until } from '../../support/until.js'
+import { createNode } from '../../../src/index.ts'
+import type { MembershipOptions } from '../../../src/membership/index.ts'
+import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.ts'
+import { NameServer, RESPONSE_CODES } from '../../support/network/name-server.ts'
+import { TestResolver } from '../../support/network/test-resolver.ts'
+import { until } from '../../support/until.ts'
 
 const clusters: MembershipCluster[] = []
 function newCluster(): MembershipCluster {

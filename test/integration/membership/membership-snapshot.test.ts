@@ -3,11 +3,11 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, utimes, wr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import { encodeSnapshot, parseSnapshot } from '../../../src/membership/seeds/snapshot.js'
-import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.js'
-import { rejection } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { createNode } from '../../../src/index.ts'
+import { encodeSnapshot, parseSnapshot } from '../../../src/membership/seeds/snapshot.ts'
+import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.ts'
+import { rejection } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 interface Scene {
   readonly folder: string

@@ -1,8 +1,8 @@
 import { afterEach, expect, it } from 'vitest'
-import { isShoalError } from '../../../src/base/errors.js'
-import type { Membership } from '../../../src/membership/membership.js'
-import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.js'
-import { until } from '../../support/until.js'
+import { isShoalError } from '../../../src/base/errors.ts'
+import type { Membership } from '../../../src/membership/membership.ts'
+import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.ts'
+import { until } from '../../support/until.ts'
 
 const clusters: MembershipCluster[] = []
 function newCluster(label?: string): MembershipCluster {

@@ -1,8 +1,8 @@
 /** A script may exit right after its first call, so debug output must not wait for an import. */
 import debug from 'debug'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { DebugLog } from '../../../src/base/log.js'
-import { createClient, createNode } from '../../../src/index.js'
+import { DebugLog } from '../../../src/base/log.ts'
+import { createClient, createNode } from '../../../src/index.ts'
 
 const cluster = 'debug-output'
 

@@ -6,7 +6,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
+import { createGateway } from '../../../src/http/index.ts'
 import {
   addReplyMetadata,
   createClient,
@@ -18,11 +18,11 @@ import {
   method,
   type ShoalNode,
   stream,
-} from '../../../src/index.js'
-import { keyedState, memoryStore } from '../../../src/keyed/index.js'
-import { cronCoordinator, keepOne, runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
-import { placesThatTakeFunctions } from '../../support/package/user-functions.js'
+} from '../../../src/index.ts'
+import { keyedState, memoryStore } from '../../../src/keyed/index.ts'
+import { cronCoordinator, keepOne, runOnce } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
+import { placesThatTakeFunctions } from '../../support/package/user-functions.ts'
 
 /** `never` fits every signature. */
 type Broken = (...args: unknown[]) => never

@@ -1,12 +1,12 @@
 /** Tests nodes that are configured through the environment of their process. */
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { runCli } from '../../support/cli/run-cli.js'
-import { temporaryFile } from '../../support/temporary-file.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { runCli } from '../../support/cli/run-cli.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
+import { until } from '../../support/until.ts'
 
 const KEY = Buffer.alloc(32, 7).toString('base64')
 

@@ -1,10 +1,10 @@
 /** When a node finds no other node, usually because of a typo, every resulting error explains the cause. */
 import { afterEach, expect, it } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import type { NodeOptions } from '../../../src/node/options/options.js'
-import type { ShoalNode } from '../../../src/node/shoal-node.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { until } from '../../support/until.js'
+import { createNode } from '../../../src/index.ts'
+import type { NodeOptions } from '../../../src/node/options/options.ts'
+import type { ShoalNode } from '../../../src/node/shoal-node.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { until } from '../../support/until.ts'
 
 const KEY = Buffer.alloc(32, 1)
 const nodes: ShoalNode[] = []

@@ -4,13 +4,13 @@
  */
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, it, type TestContext } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { JoinStatus } from '../../../src/membership/seeds/join-status.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { base64, KEY_A, KEY_B } from '../../support/membership/gossip-encryption.js'
-import { freePort } from '../../support/network/free-ports.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { JoinStatus } from '../../../src/membership/seeds/join-status.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { base64, KEY_A, KEY_B } from '../../support/membership/gossip-encryption.ts'
+import { freePort } from '../../support/network/free-ports.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 function ownNodes({ onTestFinished }: TestContext): TestNodes {
   const nodes = new TestNodes()

@@ -1,9 +1,9 @@
 /** The life cycle of a service as its owner and its callers see it: hooks, health checks and readiness. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { isRpcError, isShoalError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { codeOf, onFault, rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+import { isRpcError, isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { codeOf, onFault, rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

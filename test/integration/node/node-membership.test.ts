@@ -1,8 +1,8 @@
 /** The membership features of a node: pings, admission hooks, limits and fault codes. */
 import { afterEach, expect, it } from 'vitest'
-import { createNode, isShoalError } from '../../../src/index.js'
-import { memberOf, onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { createNode, isShoalError } from '../../../src/index.ts'
+import { memberOf, onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

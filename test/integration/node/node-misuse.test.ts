@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { afterEach, describe, expect, it } from 'vitest'
-import { type Clock, systemClock } from '../../../src/base/clock.js'
-import { systemRuntime } from '../../../src/base/runtime.js'
+import { type Clock, systemClock } from '../../../src/base/clock.ts'
+import { systemRuntime } from '../../../src/base/runtime.ts'
 import {
   closeOnSignal,
   defineService,
@@ -15,10 +15,10 @@ import {
   type Registration,
   type ShoalNode,
   stream,
-} from '../../../src/index.js'
-import { startNode } from '../../../src/node/create-node.js'
-import { onFault, rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+} from '../../../src/index.ts'
+import { startNode } from '../../../src/node/create-node.ts'
+import { onFault, rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const WORKER = fileURLToPath(new URL('../../support/nodes/cluster-worker.ts', import.meta.url))
 const nodes = new TestNodes()
@@ -308,7 +308,7 @@ it('join rejects anything but a list of seeds with INVALID_OPTION', async () => 
 })
 
 it('each worker of node:cluster gets its own RPC port', async () => {
-  cluster.setupPrimary({ exec: WORKER, execArgv: ['--import', 'tsx'], silent: true })
+  cluster.setupPrimary({ exec: WORKER, execArgv: [], silent: true })
   const workers = [cluster.fork(), cluster.fork()]
   try {
     const ports = await Promise.all(workers.map(async (worker) => (await once(worker, 'message'))[0]))

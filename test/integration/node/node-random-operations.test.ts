@@ -4,9 +4,9 @@
  * be usable again at the end.
  */
 import { afterEach, expect, it } from 'vitest'
-import { type Random, seededRandom } from '../../../src/base/random.js'
-import { isShoalError, type ProvideOptions, type Registration, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { type Random, seededRandom } from '../../../src/base/random.ts'
+import { isShoalError, type ProvideOptions, type Registration, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const STEPS = 25
 const SETTLED_MS = 90_000

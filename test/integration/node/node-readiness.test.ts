@@ -2,10 +2,10 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
-import { createNode, defineService, method } from '../../../src/index.js'
-import { freePort } from '../../support/network/free-ports.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { createNode, defineService, method } from '../../../src/index.ts'
+import { freePort } from '../../support/network/free-ports.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

@@ -1,9 +1,9 @@
 /** Service records between nodes: large metadata over real sockets, and the `recheckInterval` option. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { isShoalError, type RegistryEvent } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { isShoalError, type RegistryEvent } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

@@ -1,8 +1,8 @@
 /** Rejoining after a leave, and name conflicts, with real sockets in one process. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { isShoalError, type MemberEvent, type ShoalNode } from '../../../src/index.js'
-import { memberOf, onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+import { isShoalError, type MemberEvent, type ShoalNode } from '../../../src/index.ts'
+import { memberOf, onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

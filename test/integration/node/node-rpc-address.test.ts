@@ -1,6 +1,6 @@
 /** The address that a node advertises for calls. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const KEYS = [Buffer.alloc(32, 1).toString('base64')]
 const WILDCARD = { keys: KEYS, rpc: { bind: '0.0.0.0:0' } }

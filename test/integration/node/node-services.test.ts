@@ -6,9 +6,9 @@ import {
   type ServiceWatch,
   type ShoalNode,
   type WaitTimeoutError,
-} from '../../../src/index.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+} from '../../../src/index.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

@@ -1,9 +1,9 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { afterEach, expect, it } from 'vitest'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { callWithSignal, METHODS, SERVICE } from '../../support/rpc/signal-calls.js'
-import { until } from '../../support/until.js'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { callWithSignal, METHODS, SERVICE } from '../../support/rpc/signal-calls.ts'
+import { until } from '../../support/until.ts'
 
 const MIB = 1_048_576
 const nodes = new TestNodes()

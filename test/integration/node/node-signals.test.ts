@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { callWithSignal, listenersOf, METHODS, SERVICE } from '../../support/rpc/signal-calls.js'
-import { until } from '../../support/until.js'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { callWithSignal, listenersOf, METHODS, SERVICE } from '../../support/rpc/signal-calls.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

@@ -3,8 +3,8 @@
  * twice.
  */
 import { describe, expect, it } from 'vitest'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { codeOf } from '../../support/nodes/test-nodes.js'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { codeOf } from '../../support/nodes/test-nodes.ts'
 
 describe('a start hook that ignores its signal', () => {
   /** Simulates a connection pool that takes half a second to open and cannot be aborted. */

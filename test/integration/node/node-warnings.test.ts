@@ -1,12 +1,12 @@
 /** What a node without a logger or a fault listener prints about common mistakes. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { z } from 'zod'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { createNode, defineService, method, ShoalError, type ShoalNode } from '../../../src/index.js'
-import { warnOfFault } from '../../../src/node/logging/fault-warnings.js'
-import { runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { createNode, defineService, method, ShoalError, type ShoalNode } from '../../../src/index.ts'
+import { warnOfFault } from '../../../src/node/logging/fault-warnings.ts'
+import { runOnce } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { until } from '../../support/until.ts'
 
 let net: TestNetwork
 let warnings: [code: string | undefined, message: string][]

@@ -4,11 +4,11 @@ import { createServer as createWebServer } from 'node:http'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import { describe, expect, it, type TestContext } from 'vitest'
-import { createClient } from '../../../src/index.js'
-import { GossipClient } from '../../../src/membership/net/gossip-client.js'
-import { doctorFailures } from '../../support/cli/run-doctor.js'
-import { base64, KEY_A } from '../../support/membership/gossip-encryption.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createClient } from '../../../src/index.ts'
+import { GossipClient } from '../../../src/membership/net/gossip-client.ts'
+import { doctorFailures } from '../../support/cli/run-doctor.ts'
+import { base64, KEY_A } from '../../support/membership/gossip-encryption.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const ADVICE = /this is not a gossip port/
 const greeting = (text: string) => () => createServer((socket) => socket.resume().write(text, 'latin1'))

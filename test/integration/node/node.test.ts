@@ -1,10 +1,10 @@
 /** A node as a cluster member: options, joining, events, leaving and inspection, with real sockets in one process. */
 
 import { afterEach, describe, expect, it } from 'vitest'
-import { createNode, isShoalError, type Member, type MemberEvent, type RegistryEvent } from '../../../src/index.js'
-import { freePort } from '../../support/network/free-ports.js'
-import { memberOf, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { createNode, isShoalError, type Member, type MemberEvent, type RegistryEvent } from '../../../src/index.ts'
+import { freePort } from '../../support/network/free-ports.ts'
+import { memberOf, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

@@ -1,7 +1,7 @@
 /** What the other nodes log when a killed node restarts on another port, on real sockets. */
 import { expect, it, onTestFinished } from 'vitest'
-import { createNode, type NodeOptions } from '../../../src/index.js'
-import { until } from '../../support/until.js'
+import { createNode, type NodeOptions } from '../../../src/index.ts'
+import { until } from '../../support/until.ts'
 
 const ignore = (): void => {}
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
-import { readAccepted } from '../../../src/rpc/channel/socket.js'
+import { readAccepted } from '../../../src/rpc/channel/socket.ts'
 
 it('readAccepted returns a new socket, which delivers the input and closes the accepted socket', async () => {
   const server = createServer()

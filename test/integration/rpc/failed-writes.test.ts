@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import net, { type AddressInfo, type Socket } from 'node:net'
 import tls from 'node:tls'
 import { expect, it, onTestFinished } from 'vitest'
-import { type LinkError, SocketLink } from '../../../src/rpc/channel/socket.js'
+import { type LinkError, SocketLink } from '../../../src/rpc/channel/socket.ts'
 
 const psk = Buffer.alloc(32, 1)
 const ciphers = 'TLS_AES_128_GCM_SHA256'

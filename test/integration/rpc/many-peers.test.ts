@@ -1,13 +1,13 @@
 /** Tests nodes and commands that have more peers than connections or file descriptors. */
 import fs from 'node:fs'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { mapNodes } from '../../../src/cli/control-client.js'
-import { resolveOptions } from '../../../src/node/options/resolve-options.js'
-import { readIntoOwnBuffer } from '../../../src/rpc/channel/socket.js'
-import { resolveRpcLimits } from '../../../src/rpc/wire/limits.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { until } from '../../support/until.js'
+import { mapNodes } from '../../../src/cli/control-client.ts'
+import { resolveOptions } from '../../../src/node/options/resolve-options.ts'
+import { readIntoOwnBuffer } from '../../../src/rpc/channel/socket.ts'
+import { resolveRpcLimits } from '../../../src/rpc/wire/limits.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { until } from '../../support/until.ts'
 
 /** Makes /proc report this limit of file descriptors. Without a limit, /proc does not exist. */
 function reportDescriptorLimit(limit: number | undefined): void {

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
+import { RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

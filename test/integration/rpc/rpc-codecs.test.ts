@@ -1,8 +1,8 @@
 /** Tests the `rpc.codec` option, including two nodes with different codecs. Uses real sockets in one process. */
 import { afterEach, describe, expect, it } from 'vitest'
-import type { CodecChoice, NodeOptions, PayloadCodec, ShoalNode } from '../../../src/index.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import type { CodecChoice, NodeOptions, PayloadCodec, ShoalNode } from '../../../src/index.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

@@ -1,11 +1,11 @@
 /** Runs concurrent calls and streams of all kinds and sizes on one connection, in plaintext and encrypted. */
 
 import { describe, expect, it } from 'vitest'
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { Rpc } from '../../../src/rpc/index.js'
-import { newBudget } from '../../support/budgets.js'
-import { directoryOf } from '../../support/rpc/rpc-fakes.js'
-import { TEST_SEED } from '../../support/suite-size.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { Rpc } from '../../../src/rpc/index.ts'
+import { newBudget } from '../../support/budgets.ts'
+import { directoryOf } from '../../support/rpc/rpc-fakes.ts'
+import { TEST_SEED } from '../../support/suite-size.ts'
 
 const SEED = TEST_SEED
 const CALLS = 250

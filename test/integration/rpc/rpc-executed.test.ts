@@ -1,12 +1,12 @@
 /** The `executed` field of failed remote and local calls, and its effect on failover. */
 
 import { afterEach, describe, expect, it } from 'vitest'
-import { formatHostPort } from '../../../src/base/address.js'
-import type { CallErrorCode, Executed, RpcError } from '../../../src/base/errors.js'
-import { type Candidate, currentCall, type Provided, Rpc, type RpcOptions } from '../../../src/rpc/index.js'
-import { newBudget } from '../../support/budgets.js'
-import { rpcErrorOf } from '../../support/rpc/rpc-fakes.js'
-import { gate } from '../../support/until.js'
+import { formatHostPort } from '../../../src/base/address.ts'
+import type { CallErrorCode, Executed, RpcError } from '../../../src/base/errors.ts'
+import { type Candidate, currentCall, type Provided, Rpc, type RpcOptions } from '../../../src/rpc/index.ts'
+import { newBudget } from '../../support/budgets.ts'
+import { rpcErrorOf } from '../../support/rpc/rpc-fakes.ts'
+import { gate } from '../../support/until.ts'
 
 const opened: { close(): unknown }[] = []
 afterEach(async () => {

@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest'
-import { newLoad } from '../../support/rpc/rpc-fakes.js'
-import { RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
-import { serving } from '../../support/rpc/serving.js'
+import { newLoad } from '../../support/rpc/rpc-fakes.ts'
+import { RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
+import { serving } from '../../support/rpc/serving.ts'
 
 const bed = new RpcTestbed()
 afterEach(() => bed.close())

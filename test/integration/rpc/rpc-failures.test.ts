@@ -4,11 +4,11 @@
  */
 import { getEventListeners } from 'node:events'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { FrameKind } from '../../../src/rpc/wire/frame.js'
-import { freePort } from '../../support/network/free-ports.js'
-import { CallScene, callerOf, outcomeOf, type SceneOptions, STAGES, type Stage } from '../../support/rpc/call-scene.js'
-import { ScriptedCallee } from '../../support/rpc/scripted-callee.js'
-import { until } from '../../support/until.js'
+import { FrameKind } from '../../../src/rpc/wire/frame.ts'
+import { freePort } from '../../support/network/free-ports.ts'
+import { CallScene, callerOf, outcomeOf, type SceneOptions, STAGES, type Stage } from '../../support/rpc/call-scene.ts'
+import { ScriptedCallee } from '../../support/rpc/scripted-callee.ts'
+import { until } from '../../support/until.ts'
 
 const FAULTS = ['refuse', 'reset', 'blackHole', 'slow', 'crash', 'cancel', 'deadline', 'drain', 'close'] as const
 type Fault = (typeof FAULTS)[number]

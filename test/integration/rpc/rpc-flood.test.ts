@@ -1,8 +1,8 @@
 /** Floods a node while it serves a well-behaved caller. `rpc-flood.full.test.ts` runs a larger flood. */
 
 import { it } from 'vitest'
-import { expectHonestServed } from '../../support/rpc/rpc-flood.js'
-import { TEST_SEED } from '../../support/suite-size.js'
+import { expectHonestServed } from '../../support/rpc/rpc-flood.ts'
+import { TEST_SEED } from '../../support/suite-size.ts'
 
 const SEED = TEST_SEED
 

@@ -1,11 +1,11 @@
 /** Tests that a callee which sends valid frames in an abusive way cannot harm the caller or its other calls. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { Candidate } from '../../../src/rpc/api/directory.js'
-import { FrameKind } from '../../../src/rpc/wire/frame.js'
-import { RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
-import { ScriptedCallee } from '../../support/rpc/scripted-callee.js'
-import { rawFrame } from '../../support/rpc/session-pair.js'
-import { until } from '../../support/until.js'
+import type { Candidate } from '../../../src/rpc/api/directory.ts'
+import { FrameKind } from '../../../src/rpc/wire/frame.ts'
+import { RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
+import { ScriptedCallee } from '../../support/rpc/scripted-callee.ts'
+import { rawFrame } from '../../support/rpc/session-pair.ts'
+import { until } from '../../support/until.ts'
 
 const testbed = new RpcTestbed()
 let hostile: ScriptedCallee

@@ -1,11 +1,11 @@
 /** Tests values of several megabytes on real sockets: memory limits, size limits and slow links. */
 import { connect, createServer, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { Candidate } from '../../../src/rpc/api/directory.js'
-import { FrameKind, MORE_FLAG } from '../../../src/rpc/wire/frame.js'
-import { failureOf, RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
-import { rawFrame, SessionPair } from '../../support/rpc/session-pair.js'
-import { until } from '../../support/until.js'
+import type { Candidate } from '../../../src/rpc/api/directory.ts'
+import { FrameKind, MORE_FLAG } from '../../../src/rpc/wire/frame.ts'
+import { failureOf, RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
+import { rawFrame, SessionPair } from '../../support/rpc/session-pair.ts'
+import { until } from '../../support/until.ts'
 
 const MIB = 1_048_576
 

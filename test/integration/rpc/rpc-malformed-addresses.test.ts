@@ -1,9 +1,9 @@
 /** Tests that a call to a malformed address, as another node might advertise it, fails like a call to a dead node. */
 import { afterEach, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.js'
-import { KeySecurity } from '../../../src/rpc/tls/key-security.js'
-import { failureOf, RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.ts'
+import { KeySecurity } from '../../../src/rpc/tls/key-security.ts'
+import { failureOf, RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

@@ -1,11 +1,11 @@
 /** A caller that closes its socket before the callee has read everything resets the connection, and loses one-way calls. */
 import { afterEach, expect, it, vi } from 'vitest'
-import { FRAGMENT_BYTES } from '../../../src/rpc/channel/fragment-queue.js'
-import { FrameKind, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
-import { encodeWelcome } from '../../../src/rpc/wire/hello.js'
-import { RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
-import { bodyOf } from '../../support/rpc/scripted-callee.js'
-import { rawFrame } from '../../support/rpc/session-pair.js'
+import { FRAGMENT_BYTES } from '../../../src/rpc/channel/fragment-queue.ts'
+import { FrameKind, OWN_FEATURES } from '../../../src/rpc/wire/frame.ts'
+import { encodeWelcome } from '../../../src/rpc/wire/hello.ts'
+import { RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
+import { bodyOf } from '../../support/rpc/scripted-callee.ts'
+import { rawFrame } from '../../support/rpc/session-pair.ts'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

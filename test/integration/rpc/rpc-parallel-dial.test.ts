@@ -1,14 +1,14 @@
 /** Tests that a dial which gets no answer is raced by a second dial, in plaintext and with TLS. */
 import { connect, type Socket } from 'node:net'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { isTransportFailure } from '../../../src/rpc/api/call-failure.js'
-import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.js'
-import type { ChannelSecurity } from '../../../src/rpc/tls/channel-security.js'
-import { KeySecurity } from '../../../src/rpc/tls/key-security.js'
-import { rpcErrorOf } from '../../support/rpc/rpc-fakes.js'
-import { RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { isTransportFailure } from '../../../src/rpc/api/call-failure.ts'
+import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.ts'
+import type { ChannelSecurity } from '../../../src/rpc/tls/channel-security.ts'
+import { KeySecurity } from '../../../src/rpc/tls/key-security.ts'
+import { rpcErrorOf } from '../../support/rpc/rpc-fakes.ts'
+import { RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
+import { until } from '../../support/until.ts'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

@@ -1,12 +1,12 @@
 /** Tests how often a server sweeps its connections: rarely, unless it is waiting for something. */
 import { afterEach, expect, it } from 'vitest'
-import { type Clock, systemClock } from '../../../src/base/clock.js'
-import type { RpcServer } from '../../../src/rpc/channel/callee/server.js'
-import type { RpcLimits } from '../../../src/rpc/wire/limits.js'
-import { rpcErrorOf } from '../../support/rpc/rpc-fakes.js'
-import { RpcTestbed, request, ScriptedDispatcher } from '../../support/rpc/rpc-transport.js'
-import { newServer, transportOf } from '../../support/rpc/transport.js'
-import { until } from '../../support/until.js'
+import { type Clock, systemClock } from '../../../src/base/clock.ts'
+import type { RpcServer } from '../../../src/rpc/channel/callee/server.ts'
+import type { RpcLimits } from '../../../src/rpc/wire/limits.ts'
+import { rpcErrorOf } from '../../support/rpc/rpc-fakes.ts'
+import { RpcTestbed, request, ScriptedDispatcher } from '../../support/rpc/rpc-transport.ts'
+import { newServer, transportOf } from '../../support/rpc/transport.ts'
+import { until } from '../../support/until.ts'
 
 const testbed = new RpcTestbed()
 let server: RpcServer | undefined

@@ -2,9 +2,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type TracingChannelSubscribers, tracingChannel } from 'node:diagnostics_channel'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { type CallTrace, currentCall, type RpcError, type ServeTrace, type ShoalNode } from '../../../src/index.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { type CallTrace, currentCall, type RpcError, type ServeTrace, type ShoalNode } from '../../../src/index.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const PARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
 const EVENTS = ['start', 'end', 'asyncStart', 'asyncEnd', 'error'] as const

@@ -1,6 +1,6 @@
 /** A client keeps its own copy of the cluster keys. */
 import { expect, onTestFinished, test } from 'vitest'
-import { createClient, createNode } from '../../../src/index.js'
+import { createClient, createNode } from '../../../src/index.ts'
 
 test('a client discovers a new service after the program has wiped its key buffer', async () => {
   const key = Buffer.alloc(32, 7)

@@ -3,11 +3,11 @@
  */
 import { randomBytes } from 'node:crypto'
 import { afterEach, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { createNode, defineService, method, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { findBlock, runBlock } from '../../support/docs/security-guide.js'
-import { rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { createNode, defineService, method, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { findBlock, runBlock } from '../../support/docs/security-guide.ts'
+import { rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 const open: ShoalNode[] = []

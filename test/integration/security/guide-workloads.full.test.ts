@@ -4,10 +4,10 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { parse } from 'yaml'
-import { CertificateAuthority, type CertificateOptions, type Identity } from '../../../harness/certificates.js'
-import { systemClock } from '../../../src/base/clock.js'
-import { type Runtime, systemRuntime } from '../../../src/base/runtime.js'
-import { startClient } from '../../../src/client/create-client.js'
+import { CertificateAuthority, type CertificateOptions, type Identity } from '../../../harness/certificates.ts'
+import { systemClock } from '../../../src/base/clock.ts'
+import { type Runtime, systemRuntime } from '../../../src/base/runtime.ts'
+import { startClient } from '../../../src/client/create-client.ts'
 import {
   type Authorize,
   type CallContext,
@@ -17,14 +17,14 @@ import {
   type NodeOptions,
   type ShoalNode,
   stream,
-} from '../../../src/index.js'
-import { startNode } from '../../../src/node/create-node.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { runCli } from '../../support/cli/run-cli.js'
-import { findBlock, runBlock } from '../../support/docs/security-guide.js'
-import { importRelease, isInHistory, LATEST_RELEASE } from '../../support/package/released-versions.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
-import { gate, until } from '../../support/until.js'
+} from '../../../src/index.ts'
+import { startNode } from '../../../src/node/create-node.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { runCli } from '../../support/cli/run-cli.ts'
+import { findBlock, runBlock } from '../../support/docs/security-guide.ts'
+import { importRelease, isInHistory, LATEST_RELEASE } from '../../support/package/released-versions.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
+import { gate, until } from '../../support/until.ts'
 
 interface Recipe {
   readonly name: string

@@ -1,9 +1,9 @@
 import { afterEach, expect, it } from 'vitest'
-import { isShoalError } from '../../../src/base/errors.js'
-import type { MembershipOptions } from '../../../src/membership/options.js'
-import { base64, KEY_A, KEY_B, KEY_C } from '../../support/membership/gossip-encryption.js'
-import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.js'
-import { until } from '../../support/until.js'
+import { isShoalError } from '../../../src/base/errors.ts'
+import type { MembershipOptions } from '../../../src/membership/options.ts'
+import { base64, KEY_A, KEY_B, KEY_C } from '../../support/membership/gossip-encryption.ts'
+import { MembershipCluster, type WatchedMembership } from '../../support/membership/membership-node.ts'
+import { until } from '../../support/until.ts'
 
 const LABEL = 'sealed'
 /** The number of pings and acks in several probe intervals. */

@@ -1,11 +1,11 @@
 /** Certificates in a running cluster: revocation, CA rotation, name verification and expiry warnings. */
 import { connect } from 'node:tls'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import { CertificateAuthority, type Identity } from '../../../harness/certificates.js'
-import { currentCall, type RpcTlsOptions, type ShoalNode } from '../../../src/index.js'
-import { onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { isPromtoolMissing, Scrapes } from '../../support/observability/fired-alerts.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority, type Identity } from '../../../harness/certificates.ts'
+import { currentCall, type RpcTlsOptions, type ShoalNode } from '../../../src/index.ts'
+import { onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { isPromtoolMissing, Scrapes } from '../../support/observability/fired-alerts.ts'
+import { until } from '../../support/until.ts'
 
 const HOUR_MS = 3_600_000
 const root = new CertificateAuthority('root')

@@ -2,10 +2,10 @@
  * An incomplete key rotation splits a cluster. Both sides report the mismatch, and they merge once they share a key.
  */
 import { expect, it, type TestContext, vi } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { base64, KEY_A, KEY_B } from '../../support/membership/gossip-encryption.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { base64, KEY_A, KEY_B } from '../../support/membership/gossip-encryption.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 /** Each test has its own nodes, so that the tests, which mostly wait, can run concurrently. */
 function ownNodes({ onTestFinished }: TestContext): TestNodes {

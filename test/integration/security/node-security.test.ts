@@ -1,6 +1,6 @@
 /** Encryption keys, certificates and the `authorize` hook, tested through the public API. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
 import {
   type CallContext,
   createNode,
@@ -9,9 +9,9 @@ import {
   isShoalError,
   type RpcTlsOptions,
   type ShoalNode,
-} from '../../../src/index.js'
-import { onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { gate, until } from '../../support/until.js'
+} from '../../../src/index.ts'
+import { onFault, rejection, stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { gate, until } from '../../support/until.ts'
 
 const OLD = Buffer.alloc(32, 1).toString('base64')
 const NEW = Buffer.alloc(32, 2).toString('base64')

@@ -1,10 +1,10 @@
 /** Which nodes need keys, and how keys and operator tokens reach a node, with real sockets. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { OPERATOR_TOKEN_HEADER } from '../../../src/base/operator-token.js'
-import { createClient, createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { ShoalClient } from '../../../src/nestjs/index.js'
-import { fakeLookup } from '../../support/network/fake-lookup.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { OPERATOR_TOKEN_HEADER } from '../../../src/base/operator-token.ts'
+import { createClient, createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { ShoalClient } from '../../../src/nestjs/index.ts'
+import { fakeLookup } from '../../support/network/fake-lookup.ts'
 
 const LOOPBACK = { cluster: `required-keys-${process.pid}`, bind: '127.0.0.1:0' }
 const EXPOSED = { ...LOOPBACK, bind: '0.0.0.0:0', advertise: '127.0.0.1' }

@@ -1,9 +1,9 @@
 /** Tests in real TLS handshakes that each side checks the certificate of the other. It is part of the fast suite. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { CertificateAuthority, type Identity } from '../../../harness/certificates.js'
-import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.js'
-import type { RpcTlsOptions } from '../../../src/rpc/tls/certificates.js'
-import { RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
+import { CertificateAuthority, type Identity } from '../../../harness/certificates.ts'
+import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.ts'
+import type { RpcTlsOptions } from '../../../src/rpc/tls/certificates.ts'
+import { RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
 
 const HOUR_MS = 3_600_000
 const root = new CertificateAuthority('root')

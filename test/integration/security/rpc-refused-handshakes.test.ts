@@ -2,12 +2,12 @@
 import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { CertificateAuthority, type CertificateOptions } from '../../../harness/certificates.js'
-import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.js'
-import type { ChannelSecurity } from '../../../src/rpc/tls/channel-security.js'
-import { KeySecurity } from '../../../src/rpc/tls/key-security.js'
-import { failureOf, RpcTestbed, request } from '../../support/rpc/rpc-transport.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority, type CertificateOptions } from '../../../harness/certificates.ts'
+import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.ts'
+import type { ChannelSecurity } from '../../../src/rpc/tls/channel-security.ts'
+import { KeySecurity } from '../../../src/rpc/tls/key-security.ts'
+import { failureOf, RpcTestbed, request } from '../../support/rpc/rpc-transport.ts'
+import { until } from '../../support/until.ts'
 
 const testbed = new RpcTestbed()
 afterEach(() => testbed.close())

@@ -1,14 +1,14 @@
 /** How CAs and revocation lists change on a running node or client. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { CertificateAuthority, type Identity } from '../../../harness/certificates.js'
-import { systemRuntime } from '../../../src/base/runtime.js'
-import { startClient } from '../../../src/client/create-client.js'
-import { createClient, createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { startNode } from '../../../src/node/create-node.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { runCli } from '../../support/cli/run-cli.js'
-import { createSkippingClock, createVolume } from '../../support/nodes/certificate-volume.js'
-import { temporaryFile } from '../../support/temporary-file.js'
+import { CertificateAuthority, type Identity } from '../../../harness/certificates.ts'
+import { systemRuntime } from '../../../src/base/runtime.ts'
+import { startClient } from '../../../src/client/create-client.ts'
+import { createClient, createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { startNode } from '../../../src/node/create-node.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { runCli } from '../../support/cli/run-cli.ts'
+import { createSkippingClock, createVolume } from '../../support/nodes/certificate-volume.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
 
 const CLUSTER = 'certificates'
 const root = new CertificateAuthority('root')

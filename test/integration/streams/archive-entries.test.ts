@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { create, list } from 'tar'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { CALL_WAYS, TestNodes } from '../../support/nodes/test-nodes.js'
+import { CALL_WAYS, TestNodes } from '../../support/nodes/test-nodes.ts'
 
 /** The large file has more bytes than shoal buffers. */
 const FILES = {

@@ -5,9 +5,9 @@ import { PassThrough, type Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { create, Pack } from 'tar'
 import { afterEach, expect, it } from 'vitest'
-import { defineService, method, RpcError } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { defineService, method, RpcError } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const tarStream = createRequire(import.meta.url)('tar-stream') // Its types need those of streamx.
 

@@ -9,8 +9,8 @@ import { finished, pipeline } from 'node:stream/promises'
 import multipart from '@fastify/multipart'
 import Fastify from 'fastify'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
-import { defineService, method } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { defineService, method } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const require = createRequire(import.meta.url) // These packages ship without types.
 const busboy = require('busboy')

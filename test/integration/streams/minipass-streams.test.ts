@@ -2,9 +2,9 @@
 import { createRequire } from 'node:module'
 import { Writable } from 'node:stream'
 import { afterEach, expect, it } from 'vitest'
-import { defineService, stream } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { defineService, stream } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const { Minipass } = createRequire(import.meta.url)('minipass') // It is a dependency of `tar`.
 

@@ -1,9 +1,9 @@
 /** Tests what a stream's reader gets when the call ends first, and how far a stream of large items runs ahead. */
 import { Readable } from 'node:stream'
 import { afterEach, describe, expect, it } from 'vitest'
-import { currentCall, defineService, method, stream } from '../../../src/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { currentCall, defineService, method, stream } from '../../../src/index.ts'
+import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const Store = defineService(
   'store',

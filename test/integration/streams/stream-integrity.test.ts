@@ -1,7 +1,7 @@
 /** Tests that a successful call has delivered its whole stream, for a sample of the transfer table. */
 import { spawn } from 'node:child_process'
-import { ROWS, type Row, SCENARIOS } from '../../support/streams/transfer-table.js'
-import { testTransfers } from '../../support/streams/transfer-tests.js'
+import { ROWS, type Row, SCENARIOS } from '../../support/streams/transfer-table.ts'
+import { testTransfers } from '../../support/streams/transfer-tests.ts'
 
 /** The interval is a prime number, so that the sample has every value of every column. */
 const SAMPLE_INTERVAL = 37

@@ -5,8 +5,8 @@ import { EventEmitter, on } from 'node:events'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
-import { defineService, method, stream } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { defineService, method, stream } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

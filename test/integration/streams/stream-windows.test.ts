@@ -1,7 +1,7 @@
 /** Tests in virtual time how far the sender of a stream runs ahead of its reader. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { defineService, type ShoalNode, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { defineService, type ShoalNode, stream } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const Pool = defineService(
   'pool',

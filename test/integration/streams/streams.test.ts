@@ -13,10 +13,10 @@ import {
   type ServiceImpl,
   type ShoalNode,
   stream,
-} from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+} from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { CALL_WAYS, rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const Feed = defineService(
   'feed',

@@ -1,6 +1,6 @@
 /** Nodes with real sockets keep working in a user's test that fakes the global timers. */
 import { afterEach, expect, it, vi } from 'vitest'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 const nodes = new TestNodes()
 afterEach(() => nodes.close())

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { temporaryFolder } from '../../support/temporary-file.js'
+import { temporaryFolder } from '../../support/temporary-file.ts'
 
 const reporter = fileURLToPath(new URL('../../support/vitest/plain-reporter.ts', import.meta.url))
 const vitest = fileURLToPath(new URL('../../../node_modules/vitest/vitest.mjs', import.meta.url))

@@ -1,6 +1,6 @@
 /** What a provider prints when its handlers throw. Each program is a new process, because a warning appears only once. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 let built: BuiltPackage
 

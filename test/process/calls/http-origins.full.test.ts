@@ -1,13 +1,13 @@
 /** The origin check with the requests that real Chromium sends, in each web server and behind nginx. */
 import type { RequestListener } from 'node:http'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import type { Gateway } from '../../../src/http/index.js'
-import { Browser } from '../../support/cli/browser.js'
-import { isNginxMissing, startNginx } from '../../support/docs/nginx.js'
-import { provideBank, SERVERS } from '../../support/http/bank-servers.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import type { Gateway } from '../../../src/http/index.ts'
+import { Browser } from '../../support/cli/browser.ts'
+import { isNginxMissing, startNginx } from '../../support/docs/nginx.ts'
+import { provideBank, SERVERS } from '../../support/http/bank-servers.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const PATIENT = { within: 60_000 }
 /** Chromium sends `Sec-Fetch-Site` to a loopback address, as it does with HTTPS, but not to this name. */

@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type Bundle, bundle } from '../../../harness/bundle.js'
+import { type Bundle, bundle } from '../../../harness/bundle.ts'
 
 /** This flag selects another implementation of `AsyncLocalStorage`. */
 const FLAGS = [[], ['--no-async-context-frame']]

@@ -1,8 +1,8 @@
 /** Tests one trace through four processes, the second of which has no tracing SDK. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import type { TracedRequests } from '../../support/observability/traced-program.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import type { TracedRequests } from '../../support/observability/traced-program.ts'
 
 const owner = new ProcessOwner()
 let file: string

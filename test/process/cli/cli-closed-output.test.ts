@@ -6,10 +6,10 @@ import { open, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { CliCluster } from '../../support/cli/cli-cluster.js'
-import { OPERATOR_TOKEN } from '../../support/cli/run-cli.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { CliCluster } from '../../support/cli/cli-cluster.ts'
+import { OPERATOR_TOKEN } from '../../support/cli/run-cli.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
 
 const CLI = resolve(import.meta.dirname, '../../../dist/cli.js')
 const OLD_KEY = Buffer.alloc(32, 1).toString('base64')

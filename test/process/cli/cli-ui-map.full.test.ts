@@ -1,13 +1,13 @@
 /** Tests the service map of `shoal ui` in a real browser, with maps of fictitious clusters. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
-import type { ServiceMapView } from '../../../src/cli/service-map/service-map-view.js'
-import { PageServer } from '../../../src/cli/ui/page-server.js'
-import type { PageView } from '../../../src/cli/ui/page-view.js'
-import { Browser } from '../../support/cli/browser.js'
-import { instanceAt, pageOf, rowNamed, STATS } from '../../support/cli/cli-fixtures.js'
-import { edgeOf, fiftyServices, mapOf, trafficOf, vertexOf } from '../../support/cli/map-fixtures.js'
-import { showView } from '../../support/cli/show-view.js'
-import { until } from '../../support/until.js'
+import type { ServiceMapView } from '../../../src/cli/service-map/service-map-view.ts'
+import { PageServer } from '../../../src/cli/ui/page-server.ts'
+import type { PageView } from '../../../src/cli/ui/page-view.ts'
+import { Browser } from '../../support/cli/browser.ts'
+import { instanceAt, pageOf, rowNamed, STATS } from '../../support/cli/cli-fixtures.ts'
+import { edgeOf, fiftyServices, mapOf, trafficOf, vertexOf } from '../../support/cli/map-fixtures.ts'
+import { showView } from '../../support/cli/show-view.ts'
+import { until } from '../../support/until.ts'
 
 const [WEB, CART, STOCK, MAIL] = ['process:web', 'service:cart', 'service:stock', 'group:mail']
 const HEALTHY = mapOf(

@@ -1,11 +1,11 @@
 /** Tests the page of `shoal ui` in a real browser, with views of a fictitious cluster. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import type { NodeRow } from '../../../src/cli/stats-board.js'
-import { PageServer } from '../../../src/cli/ui/page-server.js'
-import { Browser } from '../../support/cli/browser.js'
-import { goneMembers, pageOf, rowNamed } from '../../support/cli/cli-fixtures.js'
-import { showView, stopViews } from '../../support/cli/show-view.js'
-import { until } from '../../support/until.js'
+import type { NodeRow } from '../../../src/cli/stats-board.ts'
+import { PageServer } from '../../../src/cli/ui/page-server.ts'
+import { Browser } from '../../support/cli/browser.ts'
+import { goneMembers, pageOf, rowNamed } from '../../support/cli/cli-fixtures.ts'
+import { showView, stopViews } from '../../support/cli/show-view.ts'
+import { until } from '../../support/until.ts'
 
 const NAMES = `[...document.querySelectorAll('#nodes .name')].map((name) => name.textContent)`
 const ROWS = [rowNamed('a', { p99Ms: 20 }), rowNamed('b', { p99Ms: 3_000 }), rowNamed('c', { p99Ms: null })]

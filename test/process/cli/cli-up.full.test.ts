@@ -8,12 +8,12 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { type Bundle, bundle } from '../../../harness/bundle.js'
-import { runCommand } from '../../../src/cli/command-line.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { temporaryFile } from '../../support/temporary-file.js'
-import { until } from '../../support/until.js'
+import { type Bundle, bundle } from '../../../harness/bundle.ts'
+import { runCommand } from '../../../src/cli/command-line.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
+import { until } from '../../support/until.ts'
 
 /** A command that exits 200 ms after SIGTERM, or by itself if the test fails to stop it. */
 const WAITING = `"${process.execPath}" -e "process.on('SIGTERM', () => setTimeout(() => { console.log('has left'); process.exit() }, 200)); setTimeout(() => {}, 120000); console.log('runs')"`

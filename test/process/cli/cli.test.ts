@@ -2,10 +2,10 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createNode, type MemberEvent, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { refusingAddress } from '../../support/cli/run-cli.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { until } from '../../support/until.js'
+import { createNode, type MemberEvent, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { refusingAddress } from '../../support/cli/run-cli.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { until } from '../../support/until.ts'
 
 const KEY = Buffer.alloc(32, 7).toString('base64')
 const users = {

@@ -1,10 +1,10 @@
 /** A client in a process of its own: what keeps the process alive, its warnings, and `closeOnSignal`. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { until } from '../../support/until.ts'
 
 let built: BuiltPackage
 let node: ShoalNode

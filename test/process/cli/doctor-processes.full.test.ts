@@ -3,10 +3,10 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
-import { type Bundle, bundle } from '../../../harness/bundle.js'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { eventually } from '../../support/cli/run-cli.js'
-import { doctorFailures } from '../../support/cli/run-doctor.js'
+import { type Bundle, bundle } from '../../../harness/bundle.ts'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { eventually } from '../../support/cli/run-cli.ts'
+import { doctorFailures } from '../../support/cli/run-doctor.ts'
 
 let program: Bundle
 let first: ShoalNode

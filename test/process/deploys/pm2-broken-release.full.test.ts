@@ -1,8 +1,8 @@
 /** Runs the guide's deploy script for PM2 under load, with a release that cannot start and then with a healthy release. */
 import { expect, it } from 'vitest'
-import { keepCalling, pm2Advice } from '../../support/docs/pm2.js'
-import { createPm2App, type Release } from '../../support/docs/pm2-app.js'
-import { until } from '../../support/until.js'
+import { keepCalling, pm2Advice } from '../../support/docs/pm2.ts'
+import { createPm2App, type Release } from '../../support/docs/pm2-app.ts'
+import { until } from '../../support/until.ts'
 
 const FAILURE = `throw new Error('This release is broken.')`
 /** PM2 waits `listen_timeout` for each broken worker in turn. */

@@ -2,12 +2,12 @@
 import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
 import { expect, it, onTestFinished } from 'vitest'
-import { keepCalling, pm2Advice } from '../../support/docs/pm2.js'
-import { createPm2App } from '../../support/docs/pm2-app.js'
-import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.js'
-import { recipeText } from '../../support/docs/recipe.js'
-import { freePort } from '../../support/network/free-ports.js'
-import { until } from '../../support/until.js'
+import { keepCalling, pm2Advice } from '../../support/docs/pm2.ts'
+import { createPm2App } from '../../support/docs/pm2-app.ts'
+import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.ts'
+import { recipeText } from '../../support/docs/recipe.ts'
+import { freePort } from '../../support/network/free-ports.ts'
+import { until } from '../../support/until.ts'
 
 /** PM2 waits `listen_timeout` for each worker in turn, so two workers outlast the default `startTimeout`. */
 const WORKERS = 2

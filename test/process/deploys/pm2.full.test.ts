@@ -3,11 +3,11 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import { keepCalling, pm2In, reloadArguments } from '../../support/docs/pm2.js'
-import { freePortRange } from '../../support/network/free-ports.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { until } from '../../support/until.js'
+import { createNode } from '../../../src/index.ts'
+import { keepCalling, pm2In, reloadArguments } from '../../support/docs/pm2.ts'
+import { freePortRange } from '../../support/network/free-ports.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { until } from '../../support/until.ts'
 
 const WORKERS = 2
 

@@ -1,7 +1,7 @@
 /** Tests a process that restarts with the same name and port, as it would under a supervisor. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.js'
-import type { View } from '../../support/nodes/node-protocol.js'
+import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.ts'
+import type { View } from '../../support/nodes/node-protocol.ts'
 
 const TUNING = { probeIntervalMs: 400, probeTimeoutMs: 200 } as const
 const OPTIONS = { profile: 'local', tuning: TUNING } as const

@@ -3,10 +3,10 @@
  * are replaced one after the other. A caller must therefore learn of the first successor while the second one starts.
  */
 import { afterEach, expect, it } from 'vitest'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import type { RoleRequests } from '../../support/registry/role-worker.js'
-import { longerForRelease } from '../../support/suite-size.js'
-import { until } from '../../support/until.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import type { RoleRequests } from '../../support/registry/role-worker.ts'
+import { longerForRelease } from '../../support/suite-size.ts'
+import { until } from '../../support/until.ts'
 
 const PROCESSES = longerForRelease(12, 60)
 const REPLACED = PROCESSES / 6

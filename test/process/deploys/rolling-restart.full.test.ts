@@ -1,6 +1,6 @@
 /** Tests a rolling restart of ten processes under load. */
 import { afterEach, expect, it } from 'vitest'
-import { LedgerCluster } from '../../support/nodes/ledger-cluster.js'
+import { LedgerCluster } from '../../support/nodes/ledger-cluster.ts'
 
 let cluster: LedgerCluster | undefined
 

@@ -1,6 +1,6 @@
 /** Tests a rolling restart of three processes under load. The full suite has a version with ten processes. */
 import { afterEach, expect, it } from 'vitest'
-import { LedgerCluster } from '../../support/nodes/ledger-cluster.js'
+import { LedgerCluster } from '../../support/nodes/ledger-cluster.ts'
 
 /** Long enough for a process to leave, give up waiting for its callers to disconnect, and exit. */
 const STALL_MS = 1_500

@@ -1,12 +1,12 @@
 /** The viewers of a shared feed, while the providers behind their gateway are killed and replaced. */
 import { expect, it, onTestFinished } from 'vitest'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import type { ViewersRequests } from '../../../harness/viewers-program.js'
-import { createGateway } from '../../../src/http/index.js'
-import { Counters } from '../../support/http/counter-service.js'
-import { WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import type { ViewersRequests } from '../../../harness/viewers-program.ts'
+import { createGateway } from '../../../src/http/index.ts'
+import { Counters } from '../../support/http/counter-service.ts'
+import { WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const VIEWERS = 8_000
 const KEY = 'lamp'

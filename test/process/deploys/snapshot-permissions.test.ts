@@ -2,9 +2,9 @@
 import { readFileSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
+import { createNode } from '../../../src/index.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
 
 it('a node that may write only the folder of its snapshot saves its members', async () => {
   const built = await BuiltPackage.make()

@@ -6,8 +6,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.js'
-import { until } from '../../support/until.js'
+import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.ts'
+import { until } from '../../support/until.ts'
 
 const NAMES = ['a', 'b', 'c'] as const
 type Name = (typeof NAMES)[number]

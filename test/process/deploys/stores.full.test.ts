@@ -5,12 +5,12 @@ import { once } from 'node:events'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, type TestContext } from 'vitest'
-import { createNode, defineService, method } from '../../../src/index.js'
-import { pm2In } from '../../support/docs/pm2.js'
-import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.js'
-import { freePortRange } from '../../support/network/free-ports.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { until } from '../../support/until.js'
+import { createNode, defineService, method } from '../../../src/index.ts'
+import { pm2In } from '../../support/docs/pm2.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.ts'
+import { freePortRange } from '../../support/network/free-ports.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { until } from '../../support/until.ts'
 
 const WORKERS = 2
 const STORES = {

@@ -8,12 +8,12 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { expect, it, onTestFinished } from 'vitest'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import { createShopDatabase, outboxRows, placeOrder, relaySource } from '../../support/docs/outbox-recipe.js'
-import type { Role, ShopEvent, ShopRequests, ShopSettings } from '../../support/docs/shop-program.js'
-import { hasSqlite } from '../../support/docs/sqlite.js'
-import { longerForRelease } from '../../support/suite-size.js'
-import { pause, until } from '../../support/until.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import { createShopDatabase, outboxRows, placeOrder, relaySource } from '../../support/docs/outbox-recipe.ts'
+import type { Role, ShopEvent, ShopRequests, ShopSettings } from '../../support/docs/shop-program.ts'
+import { hasSqlite } from '../../support/docs/sqlite.ts'
+import { longerForRelease } from '../../support/suite-size.ts'
+import { pause, until } from '../../support/until.ts'
 
 const DEPLOYS = longerForRelease(4, 10)
 const DEPLOYS_WITHOUT_MAIL_SERVER = [3, 7]

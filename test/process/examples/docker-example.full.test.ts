@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { until } from '../../support/until.js'
+import { until } from '../../support/until.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const AS_FIRST = ['--user', '--map-root-user', '--pid', '--fork', '--mount-proc', '--kill-child']

@@ -9,9 +9,9 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { copyShop, DRILLS, type RunningShop, shopMissing, startShop } from '../../support/docs/example-shop.js'
-import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.js'
-import { until } from '../../support/until.js'
+import { copyShop, DRILLS, type RunningShop, shopMissing, startShop } from '../../support/docs/example-shop.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.ts'
+import { until } from '../../support/until.ts'
 
 interface Span {
   readonly traceId: string

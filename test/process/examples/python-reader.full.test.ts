@@ -5,9 +5,9 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
-import { createGateway } from '../../../src/http/index.js'
-import { currentCall, defineService, stream } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { currentCall, defineService, stream } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 /** Debian's `python3-requests` serves only the system's Python, which need not be the first on the PATH. */
 const PYTHON = ['/usr/bin/python3', 'python3'].find((path) => spawnSync(path, ['-c', 'import requests']).status === 0)

@@ -4,9 +4,9 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { freePort } from '../../support/network/free-ports.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { until } from '../../support/until.js'
+import { freePort } from '../../support/network/free-ports.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { until } from '../../support/until.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const children: ChildProcess[] = []

@@ -1,8 +1,8 @@
 /** Runs drills of `examples/shop`, and reads their effect from the service map in a real browser. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { Browser } from '../../support/cli/browser.js'
-import { type RunningShop, shopMissing, startShop } from '../../support/docs/example-shop.js'
-import { until } from '../../support/until.js'
+import { Browser } from '../../support/cli/browser.ts'
+import { type RunningShop, shopMissing, startShop } from '../../support/docs/example-shop.ts'
+import { until } from '../../support/until.ts'
 
 interface Card {
   readonly id: string

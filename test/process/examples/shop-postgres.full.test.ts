@@ -1,9 +1,9 @@
 /** Runs `examples/shop` on a PostgreSQL server, and compares the orders that customers saw with the stored rows. */
 import { randomUUID } from 'node:crypto'
 import { expect, it, onTestFinished } from 'vitest'
-import { type RunningShop, shopMissing, startShop } from '../../support/docs/example-shop.js'
-import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.js'
-import { pause, until } from '../../support/until.js'
+import { type RunningShop, shopMissing, startShop } from '../../support/docs/example-shop.ts'
+import { freshDatabase, POSTGRES_MISSING, queryRows } from '../../support/docs/postgres.ts'
+import { pause, until } from '../../support/until.ts'
 
 const CUSTOMERS = 4
 /** The processes of each step are replaced together. No step has two instances of one service. */

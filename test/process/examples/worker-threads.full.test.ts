@@ -7,8 +7,8 @@ import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, isRpcError, type ShoalNode, stream } from '../../../src/index.js'
-import { recipeText, runCode } from '../../support/docs/recipe.js'
+import { defineService, isRpcError, type ShoalNode, stream } from '../../../src/index.ts'
+import { recipeText, runCode } from '../../support/docs/recipe.ts'
 import {
   CALLER,
   folderWith,
@@ -20,11 +20,11 @@ import {
   THREADS,
   writeSources,
   writeWrappedProgram,
-} from '../../support/docs/thread-pool-recipe.js'
-import { codeOf, rejection, TestNodes } from '../../support/nodes/test-nodes.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
-import { until } from '../../support/until.js'
+} from '../../support/docs/thread-pool-recipe.ts'
+import { codeOf, rejection, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
+import { until } from '../../support/until.ts'
 
 const piscina = join(MODULES, 'piscina')
 const { Files, chunks } = runCode(SHARED, '{ Files, chunks }', { defineService, stream, z })

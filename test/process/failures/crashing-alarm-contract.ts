@@ -1,5 +1,5 @@
 /** What `crashing-alarm.full.test.ts` and its server program share. */
-import { type Contract, defineService, type Method, method } from '../../../src/index.js'
+import { type Contract, defineService, type Method, method } from '../../../src/index.ts'
 
 export const CRASHING_KEY = 'huge-shop'
 

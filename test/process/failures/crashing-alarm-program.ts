@@ -1,10 +1,10 @@
 /** A server on PostgreSQL in which the alarm of one key causes an uncaught exception. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import pg from 'pg'
-import { sendEvent, serveRequests } from '../../../harness/serve-requests.js'
-import { createNode } from '../../../src/index.js'
-import { keyedState, postgresStore, withAlarms } from '../../../src/keyed/index.js'
-import { CRASHING_KEY, type ServerEvent, Shops } from './crashing-alarm-contract.js'
+import { sendEvent, serveRequests } from '../../../harness/serve-requests.ts'
+import { createNode } from '../../../src/index.ts'
+import { keyedState, postgresStore, withAlarms } from '../../../src/keyed/index.ts'
+import { CRASHING_KEY, type ServerEvent, Shops } from './crashing-alarm-contract.ts'
 
 interface Shop {
   readonly sold: number

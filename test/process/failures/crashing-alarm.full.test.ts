@@ -3,14 +3,14 @@
  * The traffic lasts until a fault has named that alarm. In the release suite, it lasts five minutes.
  */
 import { expect, it, onTestFinished } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import { createNode } from '../../../src/index.js'
-import { postgresStore } from '../../../src/keyed/index.js'
-import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.js'
-import { openPool } from '../../support/docs/postgres-pool.js'
-import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { pause, until } from '../../support/until.js'
-import { CRASHING_KEY, type ServerEvent, Shops } from './crashing-alarm-contract.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import { createNode } from '../../../src/index.ts'
+import { postgresStore } from '../../../src/keyed/index.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.ts'
+import { openPool } from '../../support/docs/postgres-pool.ts'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.ts'
+import { pause, until } from '../../support/until.ts'
+import { CRASHING_KEY, type ServerEvent, Shops } from './crashing-alarm-contract.ts'
 
 const SIZE = 3
 const CRASHES_MAX = 6

@@ -1,9 +1,9 @@
 /** Restarts and kills subscriber processes while 1,000 events per second are published. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { loggedTicks } from '../../support/nodes/event-logs.js'
-import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.js'
-import { until } from '../../support/until.js'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { loggedTicks } from '../../support/nodes/event-logs.ts'
+import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.ts'
+import { until } from '../../support/until.ts'
 
 const PER_MS = 1
 /** Limits catch-up bursts, so that the publisher still has time for gossip on a slow machine. */

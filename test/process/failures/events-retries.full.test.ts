@@ -1,9 +1,9 @@
 /** Publishes 10,000 orders to two mailer processes, one of which is killed or suspended every two seconds. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { mailedOrders } from '../../support/nodes/event-logs.js'
-import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.js'
-import { until } from '../../support/until.js'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { mailedOrders } from '../../support/nodes/event-logs.ts'
+import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.ts'
+import { until } from '../../support/until.ts'
 
 const ORDERS = 10_000
 const PER_MS = 0.5

@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
-import { createClient, createNode } from '../../../src/index.js'
-import { rejection } from '../../support/nodes/test-nodes.js'
+import { createClient, createNode } from '../../../src/index.ts'
+import { rejection } from '../../support/nodes/test-nodes.ts'
 
 const ENTRY = new URL('../../../dist/index.js', import.meta.url).href
 /** The kernel resets the connection if the request has already arrived. That error blames no setting. */

@@ -2,11 +2,11 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { rm } from 'node:fs/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { bundle } from '../../../harness/bundle.js'
-import { createGateway } from '../../../src/http/index.js'
-import { type Order, Shop, WebServers } from '../../support/http/http-shop.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { bundle } from '../../../harness/bundle.ts'
+import { createGateway } from '../../../src/http/index.ts'
+import { type Order, Shop, WebServers } from '../../support/http/http-shop.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const PROVIDERS = 6
 const CLIENTS = 32

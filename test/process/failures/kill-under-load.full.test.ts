@@ -1,8 +1,8 @@
 /** Kills one of ten processes while all processes call each other. */
 import { afterEach, expect, it } from 'vitest'
-import { PortWatch } from '../../support/network/port-watch.js'
-import { LedgerCluster } from '../../support/nodes/ledger-cluster.js'
-import { until } from '../../support/until.js'
+import { PortWatch } from '../../support/network/port-watch.ts'
+import { LedgerCluster } from '../../support/nodes/ledger-cluster.ts'
+import { until } from '../../support/until.ts'
 
 const VICTIM = 'p4'
 

@@ -4,10 +4,10 @@
  */
 import { setImmediate } from 'node:timers/promises'
 import { afterEach, expect, it } from 'vitest'
-import { PortWatch } from '../../support/network/port-watch.js'
-import { Ledger } from '../../support/nodes/ledger.js'
-import { LedgerCluster } from '../../support/nodes/ledger-cluster.js'
-import { until } from '../../support/until.js'
+import { PortWatch } from '../../support/network/port-watch.ts'
+import { Ledger } from '../../support/nodes/ledger.ts'
+import { LedgerCluster } from '../../support/nodes/ledger-cluster.ts'
+import { until } from '../../support/until.ts'
 
 const VICTIM = 'p1'
 /** With these settings, a periodic probe would reach the victim only once in a minute or two. */

@@ -6,9 +6,9 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import type { CronRequests } from '../../support/add-ons/cron-program.js'
-import { until } from '../../support/until.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import type { CronRequests } from '../../support/add-ons/cron-program.ts'
+import { until } from '../../support/until.ts'
 
 const SIZE = 3
 const PATIENCE = { within: 120_000, every: 100 }

@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import { seededRandom } from '../../../src/base/random.js'
-import { parseSnapshot } from '../../../src/membership/seeds/snapshot.js'
-import { numberOf } from '../../support/membership/numbered-snapshot.js'
-import { pause } from '../../support/until.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import { parseSnapshot } from '../../../src/membership/seeds/snapshot.ts'
+import { numberOf } from '../../support/membership/numbered-snapshot.ts'
+import { pause } from '../../support/until.ts'
 
 const KILLS = 60
 const LIFE_MAX_MS = 40

@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import type { Server } from 'socket.io'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { type Bundle, bundle } from '../../../harness/bundle.js'
-import type { ShoalNode } from '../../../src/index.js'
-import { heard, SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { until } from '../../support/until.js'
+import { type Bundle, bundle } from '../../../harness/bundle.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import { heard, SocketIoServers } from '../../support/add-ons/socket-io-servers.ts'
+import { stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { until } from '../../support/until.ts'
 
 const nodes = new TestNodes()
 const servers = new SocketIoServers()

@@ -1,6 +1,6 @@
 /** One process of `transfers.full.test.ts`: a provider of the wallets, a member of a group, or a client. */
 import { appendFileSync } from 'node:fs'
-import { serveRequests } from '../../../harness/serve-requests.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
 import {
   closeOnSignal,
   createClient,
@@ -9,10 +9,10 @@ import {
   event,
   isRpcError,
   method,
-} from '../../../src/index.js'
-import { keyedState, postgresStore, sqliteStore } from '../../../src/keyed/index.js'
-import type { Group, Outcome, Transfer } from '../../support/add-ons/wallet-ledger.js'
-import { WalletProgram } from '../../support/add-ons/wallets.js'
+} from '../../../src/index.ts'
+import { keyedState, postgresStore, sqliteStore } from '../../../src/keyed/index.ts'
+import type { Group, Outcome, Transfer } from '../../support/add-ons/wallet-ledger.ts'
+import { WalletProgram } from '../../support/add-ons/wallets.ts'
 
 export type Role = 'wallets' | Group | 'client'
 

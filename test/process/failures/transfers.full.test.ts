@@ -7,8 +7,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import { seededRandom } from '../../../src/base/random.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import { seededRandom } from '../../../src/base/random.ts'
 import {
   checkLedger,
   type Delivery,
@@ -21,14 +21,14 @@ import {
   type Transfer,
   type WalletRow,
   walletsWaitingFor,
-} from '../../support/add-ons/wallet-ledger.js'
-import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.js'
-import { openPool } from '../../support/docs/postgres-pool.js'
-import { freePortRange, type PortRange } from '../../support/network/free-ports.js'
-import { IS_RELEASE_SUITE, longerForRelease, TEST_SEED } from '../../support/suite-size.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
-import { gate, pause, until } from '../../support/until.js'
-import type { Requests, Role, Settings } from './transfers-program.js'
+} from '../../support/add-ons/wallet-ledger.ts'
+import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.ts'
+import { openPool } from '../../support/docs/postgres-pool.ts'
+import { freePortRange, type PortRange } from '../../support/network/free-ports.ts'
+import { IS_RELEASE_SUITE, longerForRelease, TEST_SEED } from '../../support/suite-size.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
+import { gate, pause, until } from '../../support/until.ts'
+import type { Requests, Role, Settings } from './transfers-program.ts'
 
 const TRANSFERS = longerForRelease(400, 10_000)
 /** Each wallet gets enough operations to move them into receipts. */

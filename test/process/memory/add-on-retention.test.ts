@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { rm } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
-import { bundle } from '../../../harness/bundle.js'
+import { bundle } from '../../../harness/bundle.ts'
 
 const FLAGS = ['--expose-gc', '--min-semi-space-size=4', '--max-semi-space-size=4']
 

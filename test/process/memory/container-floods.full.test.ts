@@ -4,10 +4,10 @@
  * request to that process then rejects.
  */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { Cgroups, hasCgroups } from '../../../harness/cgroup.js'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import type { ContainerFloodRequests } from '../../support/observability/container-flood-program.js'
-import { until } from '../../support/until.js'
+import { Cgroups, hasCgroups } from '../../../harness/cgroup.ts'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import type { ContainerFloodRequests } from '../../support/observability/container-flood-program.ts'
+import { until } from '../../support/until.ts'
 
 const LIMIT_MS = 1_200_000
 /** Remote callers can make one method hold no more than 1 GiB. */

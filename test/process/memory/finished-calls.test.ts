@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
-import { bundle } from '../../../harness/bundle.js'
+import { bundle } from '../../../harness/bundle.ts'
 
 const SCENARIO = `
   const CALLS = 1_000

@@ -4,9 +4,9 @@
  */
 import { request } from 'node:http'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import type { Flood, FloodReport, FloodRequests } from '../../support/observability/flood-program.js'
-import { until } from '../../support/until.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import type { Flood, FloodReport, FloodRequests } from '../../support/observability/flood-program.ts'
+import { until } from '../../support/until.ts'
 
 type Process = ManagedProcess<FloodRequests>
 

@@ -8,8 +8,8 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import type { PhaseResult } from '../../support/observability/churn-program.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import type { PhaseResult } from '../../support/observability/churn-program.ts'
 
 const BYTES_PER_ROUND_MAX = 50
 const TIMEOUT_MS = 600_000

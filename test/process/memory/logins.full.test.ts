@@ -1,8 +1,8 @@
 /** Tests subscription churn in real processes with a small heap. */
 import { expect, it, onTestFinished } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import type { LoginRequests } from '../../support/nodes/login-program.js'
-import { longerForRelease } from '../../support/suite-size.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import type { LoginRequests } from '../../support/nodes/login-program.ts'
+import { longerForRelease } from '../../support/suite-size.ts'
 
 const LOGINS = longerForRelease(300, 10_000)
 const HEAP_MB = longerForRelease(64, 256)

@@ -1,7 +1,7 @@
 /** Measures the memory outside the JavaScript heap that closed connections leave behind, which heap tests cannot see. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } }
 const root = new CertificateAuthority('root')

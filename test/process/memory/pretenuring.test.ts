@@ -7,7 +7,7 @@ import { rm } from 'node:fs/promises'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it, onTestFinished } from 'vitest'
-import { bundle } from '../../../harness/bundle.js'
+import { bundle } from '../../../harness/bundle.ts'
 
 /** Runs `scenario`, which must define `runQuick(count)`. Returns how many bytes of each quick call V8 promotes. */
 async function promotedBytesPerCall(scenario: string, flags: readonly string[] = []): Promise<number> {

@@ -1,6 +1,6 @@
 /** Checks the parts of the memory budget that need a real process. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 let built: BuiltPackage
 beforeAll(async () => {

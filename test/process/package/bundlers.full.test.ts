@@ -12,9 +12,9 @@ import { build } from 'esbuild'
 import { type Plugin, rollup } from 'rollup'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import webpack from 'webpack'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
 
 interface Job {
   readonly entry: string

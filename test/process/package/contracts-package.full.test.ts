@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import ts from 'typescript'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const OPTIONS = { module: 'NodeNext', lib: ['ES2023'], strict: true, skipLibCheck: true, declaration: true, types: [] }

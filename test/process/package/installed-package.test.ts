@@ -1,7 +1,7 @@
 /** Loads the built package as the programs of users do. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { freePort } from '../../support/network/free-ports.js'
-import { BuiltPackage, type ProgramResult } from '../../support/package/built-package.js'
+import { freePort } from '../../support/network/free-ports.ts'
+import { BuiltPackage, type ProgramResult } from '../../support/package/built-package.ts'
 
 let built: BuiltPackage
 

@@ -7,12 +7,13 @@ import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const EXAMPLE = join(ROOT, 'examples/nestjs')
-const OPTIONS = '--experimentalDecorators --strict --module nodenext --target es2022 --types node --skipLibCheck'
+const OPTIONS =
+  '--experimentalDecorators --strict --module nodenext --target es2022 --types node --skipLibCheck --rewriteRelativeImportExtensions'
 
 /** Returns the output of the command, or rejects with that output if the command fails. */
 async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
@@ -38,8 +39,8 @@ it.each(IS_RELEASE_SUITE ? [11, 12] : [11])(
     for (const name of files) {
       const text = await readFile(join(EXAMPLE, name), 'utf8')
       const source = text
-        .replaceAll('../../src/index.js', 'shoal')
-        .replaceAll('../../src/nestjs/index.js', 'shoal/nestjs')
+        .replaceAll('../../src/index.ts', 'shoal')
+        .replaceAll('../../src/nestjs/index.ts', 'shoal/nestjs')
       await writeFile(join(project, name), source)
     }
     await run(project, join(ROOT, 'node_modules/.bin/tsc'), ...OPTIONS.split(' '), ...files)

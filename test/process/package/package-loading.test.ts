@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 let built: BuiltPackage
 

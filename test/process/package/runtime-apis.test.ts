@@ -1,6 +1,6 @@
 /** Runs the built package in processes whose runtime APIs are missing or broken, or whose heap is limited. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 let built: BuiltPackage
 

@@ -1,6 +1,6 @@
 /** Processes that Node.js runs in a special way: with frozen intrinsics, and as workers of `node:cluster`. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 let built: BuiltPackage
 

@@ -6,12 +6,12 @@ import { copyFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import type { NodeOptions, RpcTlsOptions, ShoalNode } from '../../../src/index.js'
-import { stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { gate, until } from '../../support/until.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import type { NodeOptions, RpcTlsOptions, ShoalNode } from '../../../src/index.ts'
+import { stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { parseMetrics, sampleValue } from '../../support/observability/prometheus.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { gate, until } from '../../support/until.ts'
 
 /** Deno gets only the permissions that the guide lists. */
 const RUNTIMES = [

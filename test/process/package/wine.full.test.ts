@@ -6,9 +6,9 @@ import { randomBytes } from 'node:crypto'
 import { copyFile, readdir, readFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { codeBlocks } from '../../support/docs/code-blocks.js'
-import { type WindowsProcess, Wine, whyNoWine } from '../../support/package/wine.js'
-import { until } from '../../support/until.js'
+import { codeBlocks } from '../../support/docs/code-blocks.ts'
+import { type WindowsProcess, Wine, whyNoWine } from '../../support/package/wine.ts'
+import { until } from '../../support/until.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const CLI = 'node_modules/shoal/dist/cli.js'
@@ -61,9 +61,8 @@ describe.skipIf(obstacle !== undefined)('on the Windows build of Node.js under W
     const folder = join(ROOT, 'examples/demo')
     for (const name of await readdir(folder)) {
       const source = (await readFile(join(folder, name), 'utf8'))
-        .replace('../../src/index.js', 'shoal')
-        .replace('worker.ts', 'worker.js')
-        .replace("'--import', 'tsx'", '')
+        .replace('../../src/index.ts', 'shoal')
+        .replaceAll(".ts'", ".js'")
       await wine.compile(name.replace(/\.ts$/, '.js'), source)
     }
     const { status, output } = await wine.run(['demo.js'])

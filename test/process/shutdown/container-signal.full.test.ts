@@ -1,7 +1,7 @@
 /** Tests `closeOnSignal` as PID 1 of a container, where the kernel ignores signals that have no handler. */
 import { spawnSync } from 'node:child_process'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 const AS_FIRST = ['unshare', '--user', '--map-root-user', '--pid', '--fork', '--mount-proc']
 const [command = '', ...args] = AS_FIRST

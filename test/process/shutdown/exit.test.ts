@@ -5,9 +5,9 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { pause } from '../../support/until.js'
+import { createNode } from '../../../src/index.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { pause } from '../../support/until.ts'
 
 /** Only ends a program that hangs. */
 const HANG_GUARD = { limitMs: 25_000 }

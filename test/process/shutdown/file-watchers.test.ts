@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { isTsxWatchCommand } from '../../../src/node/shutdown/file-watcher.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { until } from '../../support/until.js'
+import { isTsxWatchCommand } from '../../../src/node/shutdown/file-watcher.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { until } from '../../support/until.ts'
 
 const TSX = resolve(import.meta.dirname, '../../../node_modules/.bin/tsx')
 

@@ -2,7 +2,7 @@
 import { symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 let built: BuiltPackage
 

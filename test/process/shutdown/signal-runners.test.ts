@@ -7,8 +7,8 @@ import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { until } from '../../support/until.js'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { until } from '../../support/until.ts'
 
 const PROGRAM = `
 import { closeOnSignal, createNode } from 'shoal'

@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, it, vi } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
+import { createNode } from '../../../src/index.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
 
 const KEYS = [Buffer.alloc(32, 1).toString('base64')]
 

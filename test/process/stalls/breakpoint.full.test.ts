@@ -2,10 +2,10 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import { stateOf, TestNodes } from '../../support/nodes/test-nodes.js'
-import { BuiltPackage } from '../../support/package/built-package.js'
-import { holdsFor, until } from '../../support/until.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import { stateOf, TestNodes } from '../../support/nodes/test-nodes.ts'
+import { BuiltPackage } from '../../support/package/built-package.ts'
+import { holdsFor, until } from '../../support/until.ts'
 
 /** Longer than the default timeout of a call, and than the time after which a frozen process is declared dead. */
 const PAUSE_MS = 45_000

@@ -1,7 +1,7 @@
 /** Suspends the only seed while many processes start, which simulates a seed that gets no CPU time. */
 import { expect, it } from 'vitest'
-import { NodeProcesses } from '../../support/nodes/node-process.js'
-import { pause } from '../../support/until.js'
+import { NodeProcesses } from '../../support/nodes/node-process.ts'
+import { pause } from '../../support/until.ts'
 
 const PROCESSES = 30
 const STOPPED_MS = 10_000

@@ -1,8 +1,8 @@
 /** Tests the cause that the `STALLED` fault reports in a real process. */
 
 import { expect, it } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import type { StallRequests } from '../../support/observability/stalling-program.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import type { StallRequests } from '../../support/observability/stalling-program.ts'
 
 it('the STALLED fault distinguishes garbage collection from CPU-bound work', async () => {
   const owner = new ProcessOwner()

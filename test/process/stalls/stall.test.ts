@@ -6,9 +6,9 @@
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import type { WorkerOrder, WorkerReport } from '../../support/membership/membership-worker.js'
-import { pause, until } from '../../support/until.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import type { WorkerOrder, WorkerReport } from '../../support/membership/membership-worker.ts'
+import { pause, until } from '../../support/until.ts'
 
 const NAMES = ['a', 'b', 'c', 'd', 'e']
 const LIMIT_MS = 30_000

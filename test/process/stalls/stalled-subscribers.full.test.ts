@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
-import { bundle } from '../../../harness/bundle.js'
-import { createNode } from '../../../src/index.js'
-import { until } from '../../support/until.js'
+import { bundle } from '../../../harness/bundle.ts'
+import { createNode } from '../../../src/index.ts'
+import { until } from '../../support/until.ts'
 
 const STALLED = 50
 

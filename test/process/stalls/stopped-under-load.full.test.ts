@@ -1,8 +1,8 @@
 /** Suspends one of three processes for 25 s while all processes call each other. */
 import { afterEach, expect, it } from 'vitest'
-import { Ledger } from '../../support/nodes/ledger.js'
-import { LedgerCluster } from '../../support/nodes/ledger-cluster.js'
-import { pause } from '../../support/until.js'
+import { Ledger } from '../../support/nodes/ledger.ts'
+import { LedgerCluster } from '../../support/nodes/ledger-cluster.ts'
+import { pause } from '../../support/until.ts'
 
 const VICTIM = 'p1'
 const STOPPED_MS = 25_000

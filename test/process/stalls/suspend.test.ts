@@ -1,7 +1,7 @@
 /** Two callers use a service on three processes, while one of those processes is suspended and then resumed. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.js'
-import type { AttemptResult } from '../../support/nodes/node-protocol.js'
+import { type NodeProcess, NodeProcesses } from '../../support/nodes/node-process.ts'
+import type { AttemptResult } from '../../support/nodes/node-protocol.ts'
 
 const PROVIDERS = ['p1', 'p2', 'p3'] as const
 const CALLERS = ['c1', 'c2'] as const

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { ProcessOwner, removeStaleFolders } from '../../../harness/process.js'
+import { ProcessOwner, removeStaleFolders } from '../../../harness/process.ts'
 
 interface Requests {
   add(a: number, b: number): number

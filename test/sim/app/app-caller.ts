@@ -1,7 +1,7 @@
 /** The calling side of a generated application, which members and clients share. It records each operation. */
-import { ABANDONED } from '../../../src/base/errors.js'
-import { CHARGED_ABOVE_BYTES } from '../../../src/base/memory-budget.js'
-import { randomInt } from '../../../src/base/random.js'
+import { ABANDONED } from '../../../src/base/errors.ts'
+import { CHARGED_ABOVE_BYTES } from '../../../src/base/memory-budget.ts'
+import { randomInt } from '../../../src/base/random.ts'
 import {
   type Client,
   type Contract,
@@ -11,11 +11,11 @@ import {
   method,
   type Stream,
   stream,
-} from '../../../src/index.js'
-import type { Answer } from '../../soak/journal.js'
-import { type AppOperation, itemsOf, type ProcessRecord } from './app-history.js'
-import type { Endpoint, Step } from './app-plan.js'
-import type { World } from './app-process.js'
+} from '../../../src/index.ts'
+import type { Answer } from '../../soak/journal.ts'
+import { type AppOperation, itemsOf, type ProcessRecord } from './app-history.ts'
+import type { Endpoint, Step } from './app-plan.ts'
+import type { World } from './app-process.ts'
 
 /** A member or a client. */
 export interface Caller {

@@ -1,11 +1,11 @@
 /** The life of a client in the application simulation: when it connects, calls, freezes and exits. */
-import type { Random } from '../../../src/base/random.js'
-import { isShoalError } from '../../../src/index.js'
-import type { TestClientOptions, TestNetwork } from '../../../src/testing/index.js'
-import type { Caller } from './app-caller.js'
-import type { ClientSituation, Counter, Habit } from './app-counters.js'
-import type { ProcessRecord } from './app-history.js'
-import { pick } from './app-plan.js'
+import type { Random } from '../../../src/base/random.ts'
+import { isShoalError } from '../../../src/index.ts'
+import type { TestClientOptions, TestNetwork } from '../../../src/testing/index.ts'
+import type { Caller } from './app-caller.ts'
+import type { ClientSituation, Counter, Habit } from './app-counters.ts'
+import type { ProcessRecord } from './app-history.ts'
+import { pick } from './app-plan.ts'
 
 /** One client, from its start to its exit. */
 export interface AppClient extends Caller {

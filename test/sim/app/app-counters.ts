@@ -1,5 +1,5 @@
 /** The counters of the application simulation. They show that a range of seeds has reached each limit and each fault. */
-import { ENDPOINT_KINDS, type EndpointKind } from './app-plan.js'
+import { ENDPOINT_KINDS, type EndpointKind } from './app-plan.ts'
 
 export const FAULTS = ['crash', 'freeze', 'partition', 'one-way cut', 'deploy'] as const
 /** The moments at which a message is about to be sent or has just arrived. A fault can be aimed at each of them. */

@@ -10,7 +10,7 @@ import {
   type History,
   itemsOf,
   type ProcessRecord,
-} from './app-history.js'
+} from './app-history.ts'
 
 function process(name: string, fields: Partial<ProcessRecord> = {}): ProcessRecord {
   return { process: name, version: 'current', zone: name, freezes: [], minorities: [], ...fields }

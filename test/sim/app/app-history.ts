@@ -1,6 +1,6 @@
 /** What happened in one simulation of an application, and the checks of the manual's guarantees that it must pass. */
-import { type Check, checkOperations, describe, type Operation, type ProcessId } from '../../soak/checker.js'
-import { checkJob, type Fault, type Job, type JobRun, type Period } from '../once/once-history.js'
+import { type Check, checkOperations, describe, type Operation, type ProcessId } from '../../soak/checker.ts'
+import { checkJob, type Fault, type Job, type JobRun, type Period } from '../once/once-history.ts'
 
 export interface ProcessRecord extends ProcessId {
   readonly zone: string | undefined

@@ -8,11 +8,11 @@ import {
   type ShoalNode,
   type StubOptions,
   stream,
-} from '../../../src/index.js'
-import type { Answer } from '../../soak/journal.js'
-import type { PairStyle } from './app-counters.js'
-import { type AppOperation, itemsOf } from './app-history.js'
-import type { OracleCall, Request, Version } from './app-oracle-history.js'
+} from '../../../src/index.ts'
+import type { Answer } from '../../soak/journal.ts'
+import type { PairStyle } from './app-counters.ts'
+import { type AppOperation, itemsOf } from './app-history.ts'
+import type { OracleCall, Request, Version } from './app-oracle-history.ts'
 
 const METHODS = {
   write: method<[id: string], string[]>(),

@@ -1,8 +1,8 @@
 /** Shows that the comparison of a client with a member can fail, and that each allowed difference has its bound. */
 import { expect, it } from 'vitest'
-import type { PairStyle } from './app-counters.js'
-import type { ProcessRecord } from './app-history.js'
-import { checkOracle, type InstancePeriod, type Loss, type OracleCall, type Request } from './app-oracle-history.js'
+import type { PairStyle } from './app-counters.ts'
+import type { ProcessRecord } from './app-history.ts'
+import { checkOracle, type InstancePeriod, type Loss, type OracleCall, type Request } from './app-oracle-history.ts'
 
 const NOW = 100_000
 const NEVER = Number.POSITIVE_INFINITY

@@ -3,9 +3,9 @@
  * member only as docs/guide/clients.md and the client options in docs/reference/configuration.md describe.
  */
 
-import type { Period } from '../once/once-history.js'
-import type { Counter, Difference, PairStyle } from './app-counters.js'
-import type { AppOperation } from './app-history.js'
+import type { Period } from '../once/once-history.ts'
+import type { Counter, Difference, PairStyle } from './app-counters.ts'
+import type { AppOperation } from './app-history.ts'
 
 export type Version = '1.0.0' | '1.1.0'
 

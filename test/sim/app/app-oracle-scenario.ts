@@ -7,13 +7,13 @@
  * would otherwise differ by chance.
  */
 
-import { type Random, seededRandom, shuffle } from '../../../src/base/random.js'
-import type { Client, Registration, ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type AppClient, type ClientStage, ClientUser } from './app-client.js'
-import { type Counter, HABITS, PAIR_STYLES, type PairStyle } from './app-counters.js'
-import { checkHistory, emptyHistory, type ProcessRecord } from './app-history.js'
-import { kindOf, provideStore, send } from './app-oracle-calls.js'
+import { type Random, seededRandom, shuffle } from '../../../src/base/random.ts'
+import type { Client, Registration, ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { type AppClient, type ClientStage, ClientUser } from './app-client.ts'
+import { type Counter, HABITS, PAIR_STYLES, type PairStyle } from './app-counters.ts'
+import { checkHistory, emptyHistory, type ProcessRecord } from './app-history.ts'
+import { kindOf, provideStore, send } from './app-oracle-calls.ts'
 import {
   checkOracle,
   countersOfOracle,
@@ -23,8 +23,8 @@ import {
   type OracleHistory,
   type Request,
   type Version,
-} from './app-oracle-history.js'
-import { pick } from './app-plan.js'
+} from './app-oracle-history.ts'
+import { pick } from './app-plan.ts'
 
 const CHANGES_PER_SEED = 4
 const QUIET_MS = 125_000

@@ -1,5 +1,5 @@
 /** Generates the application of one seed: its handlers, what each handler uses, and all options. */
-import { type Random, randomInt, shuffle } from '../../../src/base/random.js'
+import { type Random, randomInt, shuffle } from '../../../src/base/random.ts'
 
 export const ENDPOINT_KINDS = [
   'call',

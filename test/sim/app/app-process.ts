@@ -1,8 +1,8 @@
 /** One process of a generated application. It runs the handlers and the traffic of the plan, and records what they do. */
-import { ABANDONED } from '../../../src/base/errors.js'
-import { budgetOf } from '../../../src/base/memory-budget.js'
-import type { Random } from '../../../src/base/random.js'
-import { EarlyEvents } from '../../../src/events/subscriptions/early-events.js'
+import { ABANDONED } from '../../../src/base/errors.ts'
+import { budgetOf } from '../../../src/base/memory-budget.ts'
+import type { Random } from '../../../src/base/random.ts'
+import { EarlyEvents } from '../../../src/events/subscriptions/early-events.ts'
 import {
   type CallContext,
   type Client,
@@ -13,10 +13,10 @@ import {
   RpcError,
   type ShoalError,
   type ShoalNode,
-} from '../../../src/index.js'
-import { cronCoordinator, runOnce } from '../../../src/once/index.js'
-import { AppCaller, type Caller, contractOf } from './app-caller.js'
-import type { Counter, Moment } from './app-counters.js'
+} from '../../../src/index.ts'
+import { cronCoordinator, runOnce } from '../../../src/once/index.ts'
+import { AppCaller, type Caller, contractOf } from './app-caller.ts'
+import type { Counter, Moment } from './app-counters.ts'
 import {
   type Accounts,
   type AppJob,
@@ -26,8 +26,8 @@ import {
   type History,
   itemsOf,
   type ProcessRecord,
-} from './app-history.js'
-import { type Endpoint, type Plan, pick, type Step } from './app-plan.js'
+} from './app-history.ts'
+import { type Endpoint, type Plan, pick, type Step } from './app-plan.ts'
 
 /** What all processes of one simulation share. */
 export interface World {

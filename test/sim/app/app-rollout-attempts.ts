@@ -2,8 +2,8 @@
  * Shows the rollout when each remote attempt of a call begins. No public hook does that, because middleware and spans
  * cover all attempts of a call at once. If this hook stops working, the checker excuses nothing.
  */
-import { RemoteAttempt } from '../../../src/rpc/channel/caller/attempt.js'
-import { PlainCodec } from '../../../src/rpc/codec/codec.js'
+import { RemoteAttempt } from '../../../src/rpc/channel/caller/attempt.ts'
+import { PlainCodec } from '../../../src/rpc/codec/codec.ts'
 
 const codec = new PlainCodec()
 /** By call ID. */

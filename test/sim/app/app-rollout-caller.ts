@@ -9,14 +9,14 @@ import {
   type ShoalNode,
   type Stream,
   stream,
-} from '../../../src/index.js'
-import type { Answer } from '../../soak/journal.js'
-import type { Caller } from './app-caller.js'
-import { pick } from './app-plan.js'
-import type { World } from './app-process.js'
-import { watchAttempts } from './app-rollout-attempts.js'
-import type { RolloutHistory, VersionedCall } from './app-rollout-history.js'
-import type { Release, VersionedService } from './app-rollout-plan.js'
+} from '../../../src/index.ts'
+import type { Answer } from '../../soak/journal.ts'
+import type { Caller } from './app-caller.ts'
+import { pick } from './app-plan.ts'
+import type { World } from './app-process.ts'
+import { watchAttempts } from './app-rollout-attempts.ts'
+import type { RolloutHistory, VersionedCall } from './app-rollout-history.ts'
+import type { Release, VersionedService } from './app-rollout-plan.ts'
 
 type WantedCall = Pick<VersionedCall, 'service' | 'style' | 'routing' | 'release' | 'mustSucceed'>
 /** A client has no node, so it cannot list instances or open a stream by name. */

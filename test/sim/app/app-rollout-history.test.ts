@@ -1,8 +1,8 @@
 /** Shows that each check of the rollout can fail, and that it allows the documented behaviour. */
 import { describe, expect, it } from 'vitest'
-import type { ProcessRecord } from './app-history.js'
-import { checkRollout, type RolloutHistory, type VersionedCall, type VersionWarning } from './app-rollout-history.js'
-import type { VersionedService } from './app-rollout-plan.js'
+import type { ProcessRecord } from './app-history.ts'
+import { checkRollout, type RolloutHistory, type VersionedCall, type VersionWarning } from './app-rollout-history.ts'
+import type { VersionedService } from './app-rollout-plan.ts'
 
 const a: ProcessRecord = { process: 'a', version: 'current', zone: undefined, freezes: [], minorities: [] }
 const b: ProcessRecord = { ...a, process: 'b' }

@@ -1,8 +1,8 @@
 /** What happened while two releases were rolled forward and back, and the checks that it must pass. */
-import { type Check, checkOperations, type Operation } from '../../soak/checker.js'
-import type { CallStyle, Counter, Routing } from './app-counters.js'
-import type { ProcessRecord } from './app-history.js'
-import type { Release, VersionedService } from './app-rollout-plan.js'
+import { type Check, checkOperations, type Operation } from '../../soak/checker.ts'
+import type { CallStyle, Counter, Routing } from './app-counters.ts'
+import type { ProcessRecord } from './app-history.ts'
+import type { Release, VersionedService } from './app-rollout-plan.ts'
 
 export interface VersionedCall extends Operation {
   readonly caller: ProcessRecord

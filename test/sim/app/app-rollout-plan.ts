@@ -1,6 +1,6 @@
 /** Generates two releases of an application: pairs of correctly numbered contract versions, and how callers use them. */
-import { type Random, shuffle } from '../../../src/base/random.js'
-import { pick } from './app-plan.js'
+import { type Random, shuffle } from '../../../src/base/random.ts'
+import { pick } from './app-plan.ts'
 
 export type Release = 'old' | 'new'
 

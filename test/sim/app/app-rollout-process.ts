@@ -1,11 +1,11 @@
 /** The part of a process that differs between two releases. It provides and calls the versioned services. */
-import { isShoalError } from '../../../src/index.js'
-import { CALL_STYLES, type CallStyle, type Routing } from './app-counters.js'
-import { pick } from './app-plan.js'
-import type { AppProcess, World } from './app-process.js'
-import { contractOf, PRICE_CENTS, RolloutCaller } from './app-rollout-caller.js'
-import type { RolloutHistory, VersionedCall } from './app-rollout-history.js'
-import type { Release, RolloutPlan, VersionedService } from './app-rollout-plan.js'
+import { isShoalError } from '../../../src/index.ts'
+import { CALL_STYLES, type CallStyle, type Routing } from './app-counters.ts'
+import { pick } from './app-plan.ts'
+import type { AppProcess, World } from './app-process.ts'
+import { contractOf, PRICE_CENTS, RolloutCaller } from './app-rollout-caller.ts'
+import type { RolloutHistory, VersionedCall } from './app-rollout-history.ts'
+import type { Release, RolloutPlan, VersionedService } from './app-rollout-plan.ts'
 
 /** What all processes share during the rollout. */
 export interface Rollout {

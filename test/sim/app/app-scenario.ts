@@ -10,15 +10,15 @@
  * last phase, a member is the oracle for clients (`app-oracle-*.ts`).
  */
 
-import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
-import type { OutgoingMiddleware } from '../../../src/index.js'
-import { type Lease, ONCE_SERVICE } from '../../../src/once/lease.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { limitBandwidth } from '../../support/network/limited-bandwidth.js'
-import { checkBurstRecovery } from '../events/burst-recovery.js'
-import { hasOutcome, type Job, type Period } from '../once/once-history.js'
-import { AppCaller } from './app-caller.js'
-import { type AppClient, type ClientStage, ClientUser } from './app-client.js'
+import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.ts'
+import type { OutgoingMiddleware } from '../../../src/index.ts'
+import { type Lease, ONCE_SERVICE } from '../../../src/once/lease.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { limitBandwidth } from '../../support/network/limited-bandwidth.ts'
+import { checkBurstRecovery } from '../events/burst-recovery.ts'
+import { hasOutcome, type Job, type Period } from '../once/once-history.ts'
+import { AppCaller } from './app-caller.ts'
+import { type AppClient, type ClientStage, ClientUser } from './app-client.ts'
 import {
   CALL_STYLES,
   type Counter,
@@ -28,16 +28,16 @@ import {
   HABITS,
   MOMENTS,
   type Moment,
-} from './app-counters.js'
-import { type AppOperation, checkHistory, emptyHistory } from './app-history.js'
-import { simulateOracle } from './app-oracle-scenario.js'
-import { type EndpointKind, generatePlan, type Plan, pick, withLeavingClients } from './app-plan.js'
-import { AppProcess, type World } from './app-process.js'
-import { stopWatchingAttempts } from './app-rollout-attempts.js'
-import { RolloutCaller } from './app-rollout-caller.js'
-import { checkRollout, countersOfRollout } from './app-rollout-history.js'
-import { generateRolloutPlan, type Release, type RolloutPlan } from './app-rollout-plan.js'
-import { type Rollout, RolloutProcess } from './app-rollout-process.js'
+} from './app-counters.ts'
+import { type AppOperation, checkHistory, emptyHistory } from './app-history.ts'
+import { simulateOracle } from './app-oracle-scenario.ts'
+import { type EndpointKind, generatePlan, type Plan, pick, withLeavingClients } from './app-plan.ts'
+import { AppProcess, type World } from './app-process.ts'
+import { stopWatchingAttempts } from './app-rollout-attempts.ts'
+import { RolloutCaller } from './app-rollout-caller.ts'
+import { checkRollout, countersOfRollout } from './app-rollout-history.ts'
+import { generateRolloutPlan, type Release, type RolloutPlan } from './app-rollout-plan.ts'
+import { type Rollout, RolloutProcess } from './app-rollout-process.ts'
 
 export interface AppFindings {
   readonly problems: readonly string[]

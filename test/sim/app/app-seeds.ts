@@ -6,9 +6,9 @@
  */
 
 import { parseArgs } from 'node:util'
-import { sweepDependencies } from '../dependencies/sweep.js'
-import { addCounts, emptyCounts } from './app-counters.js'
-import { simulateApp } from './app-scenario.js'
+import { sweepDependencies } from '../dependencies/sweep.ts'
+import { addCounts, emptyCounts } from './app-counters.ts'
+import { simulateApp } from './app-scenario.ts'
 
 Error.stackTraceLimit = 0 // stack traces of timeout errors would only slow the simulation down
 const { values, positionals } = parseArgs({

@@ -1,9 +1,9 @@
 /** Runs the first seeds of the application simulation. `npm run sim -- app 1 1000` runs a range of seeds. */
 import { afterAll, expect, it } from 'vitest'
-import { cases, IS_FULL_SUITE, seeds } from '../../support/suite-size.js'
-import { addCounts, COUNTERS, emptyCounts } from './app-counters.js'
-import { simulateOracle } from './app-oracle-scenario.js'
-import { simulateApp } from './app-scenario.js'
+import { cases, IS_FULL_SUITE, seeds } from '../../support/suite-size.ts'
+import { addCounts, COUNTERS, emptyCounts } from './app-counters.ts'
+import { simulateOracle } from './app-oracle-scenario.ts'
+import { simulateApp } from './app-scenario.ts'
 
 /** Only some seeds end with a rollout, because a rollout takes long to simulate. */
 const ROLLOUT_SEEDS = seeds(16, 0)

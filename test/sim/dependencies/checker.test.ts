@@ -1,7 +1,7 @@
 /** Shows that the checker of the dependency simulation can fail. */
 import { describe, expect, it } from 'vitest'
-import { invalidComparisons, missedTargets, type SeedResult } from './checker.js'
-import type { Outcome } from './run.js'
+import { invalidComparisons, missedTargets, type SeedResult } from './checker.ts'
+import type { Outcome } from './run.ts'
 
 /** Returns 1,000 unrelated calls of 10 ms. The first `count` calls have the changes. */
 function calls(count = 0, changes: Partial<Outcome> = {}): Outcome[] {

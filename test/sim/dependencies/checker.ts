@@ -1,7 +1,7 @@
 /** Compares the calls of a run with those of the same seed without the fault, and checks the targets over many seeds. */
-import { quantile } from '../quantile.js'
-import type { Group } from './program.js'
-import type { Outcome } from './run.js'
+import { quantile } from '../quantile.ts'
+import type { Group } from './program.ts'
+import type { Outcome } from './run.ts'
 
 export const SUCCESS_TARGET = 0.999
 export const QUICK_SEEDS_TARGET = 0.98

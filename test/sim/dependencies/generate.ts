@@ -2,8 +2,8 @@
  * Generates the program of a seed: a graph of services with light traffic, and one shape with heavier traffic around the
  * sick service. Random graphs alone rarely have the shapes through which a fault spreads.
  */
-import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
-import { type Call, FAULTS, type Fault, type Method, type Program, type Service } from './program.js'
+import { type Random, randomInt, seededRandom } from '../../../src/base/random.ts'
+import { type Call, FAULTS, type Fault, type Method, type Program, type Service } from './program.ts'
 
 /** A service of the graph. `get` needs only the service's own pool, and `work` also calls the services below. */
 interface Layer {

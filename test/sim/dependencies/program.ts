@@ -1,5 +1,5 @@
 /** Describes a generated application whose services call each other, and derives which calls need its sick service. */
-import { seededRandom } from '../../../src/base/random.js'
+import { seededRandom } from '../../../src/base/random.ts'
 
 export const FAULTS = ['absent', 'hangs', 'refuses', 'throws', 'slow', 'deployed'] as const
 export type Fault = (typeof FAULTS)[number]

@@ -1,7 +1,7 @@
 /** Prints the summary of a range of seeds, and the details of a single seed. */
-import { type Comparison, compare, QUICK_SEEDS_TARGET, type SeedResult, SUCCESS_TARGET, totalsOf } from './checker.js'
-import { generateProgram } from './generate.js'
-import { type Call, type Dependency, featuresOf, GROUPS, type Group } from './program.js'
+import { type Comparison, compare, QUICK_SEEDS_TARGET, type SeedResult, SUCCESS_TARGET, totalsOf } from './checker.ts'
+import { generateProgram } from './generate.ts'
+import { type Call, type Dependency, featuresOf, GROUPS, type Group } from './program.ts'
 
 const WORST_SEEDS_MAX = 8
 

@@ -1,9 +1,9 @@
 /** Runs a generated program on the test network of one build, with or without its fault, and records every call. */
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import type { ContractStub, RpcError, ShoalNode } from '../../../src/index.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
-import type { Shoal } from '../releases/builds.js'
-import { Pool } from '../workloads/workload-run.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import type { ContractStub, RpcError, ShoalNode } from '../../../src/index.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
+import type { Shoal } from '../releases/builds.ts'
+import { Pool } from '../workloads/workload-run.ts'
 import {
   type Call,
   type Dependency,
@@ -15,8 +15,8 @@ import {
   type Program,
   type Service,
   type Traffic,
-} from './program.js'
-import { methodLimit, optionalTimeoutMs, serviceLimit } from './sizing.js'
+} from './program.ts'
+import { methodLimit, optionalTimeoutMs, serviceLimit } from './sizing.ts'
 
 export interface Setup {
   readonly shoal: Shoal

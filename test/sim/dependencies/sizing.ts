@@ -1,5 +1,5 @@
 /** Chooses limits and timeouts as an operator would, from the usual rate and latency of each method. */
-import type { Method, Program, Service } from './program.js'
+import type { Method, Program, Service } from './program.ts'
 
 const ROUND_TRIP_MS = 2
 /** A limit allows this many times the usual number of calls in flight, plus `SPARE_SLOTS`. */

@@ -1,9 +1,9 @@
 /** Runs a few seeds of the dependency simulation. `npm run sim -- app --dependencies 1 300` runs many more. */
 import { describe, expect, it } from 'vitest'
-import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { importFaultyBuild } from '../releases/builds.js'
-import { compare, invalidComparisons, missedTargets } from './checker.js'
-import { RECOMMENDED, runSeed } from './sweep.js'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.ts'
+import { importFaultyBuild } from '../releases/builds.ts'
+import { compare, invalidComparisons, missedTargets } from './checker.ts'
+import { RECOMMENDED, runSeed } from './sweep.ts'
 
 // The first seed hedges calls to a healthy service beside the sick service. The second seed deploys a service during
 // long idempotent calls. Choose new seeds if the generator changes.

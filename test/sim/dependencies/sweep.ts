@@ -1,13 +1,13 @@
 /** Runs seeds with and without their fault, on the working tree or on the build of a version or commit. */
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import * as main from '../../../src/index.js'
-import * as testing from '../../../src/testing/index.js'
-import type * as builds from '../releases/builds.js'
-import { invalidComparisons, missedTargets, type SeedResult } from './checker.js'
-import { generateProgram } from './generate.js'
-import { printDetails, printSummary } from './report.js'
-import { runProgram, type Setup } from './run.js'
+import * as main from '../../../src/index.ts'
+import * as testing from '../../../src/testing/index.ts'
+import type * as builds from '../releases/builds.ts'
+import { invalidComparisons, missedTargets, type SeedResult } from './checker.ts'
+import { generateProgram } from './generate.ts'
+import { printDetails, printSummary } from './report.ts'
+import { runProgram, type Setup } from './run.ts'
 
 const FAIL_FAST_AFTER_MS = 3_000
 
@@ -54,8 +54,7 @@ export async function sweepDependencies(from: number, to: number, options: Sweep
 
 /** `builds.ts` finds the repository by its own path, so it cannot be part of the bundle that `npm run sim -- app` runs. */
 async function importRevision(revision: string): Promise<builds.Shoal> {
-  const { tsImport } = await import('tsx/esm/api')
   const url = pathToFileURL(resolve('test/sim/releases/builds.ts')).href
-  const { importBuild }: typeof builds = await tsImport(url, import.meta.url)
+  const { importBuild }: typeof builds = await import(url)
   return (await importBuild(revision)).shoal
 }

@@ -4,11 +4,11 @@
  * and a rolling deploy.
  */
 import { z } from 'zod'
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { currentCall, defineService, method, type NodeOptions, RpcError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { pool } from '../../support/rpc/overload-scene.js'
-import { askDoctor, askMap, type FirstCause } from './incident-tools.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { currentCall, defineService, method, type NodeOptions, RpcError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { pool } from '../../support/rpc/overload-scene.ts'
+import { askDoctor, askMap, type FirstCause } from './incident-tools.ts'
 
 export const FAULTS = [
   'throwing',

@@ -5,8 +5,8 @@
  * The simulation leaves out the event loop utilization, the UDP probes and five other checks of `doctor`. In rare
  * healthy runs, the map takes a few invalid calls in a row for a changed schema.
  */
-import { combined, type Incident, isRight, simulateIncident } from './incident-scenario.js'
-import { isRightForPool, type PoolIncident, simulatePool } from './pool-scenario.js'
+import { combined, type Incident, isRight, simulateIncident } from './incident-scenario.ts'
+import { isRightForPool, type PoolIncident, simulatePool } from './pool-scenario.ts'
 
 Error.stackTraceLimit = 0 // stack traces would only slow the simulation down
 const [from = 1, to = from] = process.argv.slice(2).map(Number)

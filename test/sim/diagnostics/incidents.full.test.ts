@@ -1,6 +1,6 @@
 /** A few generated incidents. `npm run sim -- incidents` runs any range of seeds. */
 import { expect, it } from 'vitest'
-import { combined, FAULTS, isRight, simulateIncident } from './incident-scenario.js'
+import { combined, FAULTS, isRight, simulateIncident } from './incident-scenario.ts'
 
 /**
  * The map blames clients only if every node has reported its traffic. With the first seed of a flooding client, a node

@@ -2,10 +2,10 @@
  * Generates a pool of build runners behind an API from a seed, and asks the service map and `doctor` for the first
  * cause. The work of the pool either hangs, is slow, or stays open by design. The tools attach only afterwards.
  */
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { askDoctor, type FirstCause, firstCauseOf, watchMap } from './incident-tools.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { askDoctor, type FirstCause, firstCauseOf, watchMap } from './incident-tools.ts'
 
 export const WORKLOADS = [
   'hung handlers',

@@ -1,7 +1,7 @@
 /** The service map marks the service with an injected fault and no other, although it opens after the fault began. */
 import { expect, it } from 'vitest'
-import { FAULTS, simulate } from '../../support/cli/map-simulation.js'
-import { IS_FULL_SUITE } from '../../support/suite-size.js'
+import { FAULTS, simulate } from '../../support/cli/map-simulation.ts'
+import { IS_FULL_SUITE } from '../../support/suite-size.ts'
 
 const CASES = [
   ...FAULTS.map((fault, index) => ({ fault, seed: 3 + index })),

@@ -2,10 +2,10 @@
  * Puts a cluster under conditions that delay or lose UDP packets without blocking them, or really blocks UDP, and
  * collects the `UDP_BLOCKED` faults.
  */
-import { seededRandom } from '../../../src/base/random.js'
-import { isShoalError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
-import { MemoryDatagrams } from '../../../src/testing/memory-datagrams.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
+import { MemoryDatagrams } from '../../../src/testing/memory-datagrams.ts'
 
 export interface Cluster {
   readonly net: TestNetwork

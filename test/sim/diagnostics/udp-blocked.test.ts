@@ -1,7 +1,7 @@
 /** `UDP_BLOCKED` must point to a blocked port, and not to a busy node or a lossy network. */
 import { expect, it } from 'vitest'
-import { cases, IS_FULL_SUITE, itInFullSuite, seeds } from '../../support/suite-size.js'
-import { blockUdp, reportsUnder, WITHOUT_BLOCK } from './udp-blocked-scenario.js'
+import { cases, IS_FULL_SUITE, itInFullSuite, seeds } from '../../support/suite-size.ts'
+import { blockUdp, reportsUnder, WITHOUT_BLOCK } from './udp-blocked-scenario.ts'
 
 /** The `local` profile has the shortest probe timeout and only one relay. Two nodes have no relay at all. */
 const options = { profile: 'local' } as const

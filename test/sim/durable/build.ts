@@ -4,10 +4,10 @@ import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleWorkingTree } from '../../../harness/releases.js'
-import type * as main from '../../../src/index.js'
-import type * as keyed from '../../../src/keyed/index.js'
-import type * as testing from '../../../src/testing/index.js'
+import { bundleWorkingTree } from '../../../harness/releases.ts'
+import type * as main from '../../../src/index.ts'
+import type * as keyed from '../../../src/keyed/index.ts'
+import type * as testing from '../../../src/testing/index.ts'
 
 export type Shoal = typeof main & typeof keyed & typeof testing
 

@@ -1,9 +1,9 @@
 /** The service of the simulation of durable events, with its subscribers, its caller and its unreliable store. */
 import { z } from 'zod'
-import { currentCall, defineService, event, isRpcError, method, type ShoalNode } from '../../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore } from '../../../src/keyed/index.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
-import { OUTBOX_BUGS, type OutboxBugName } from './outbox-bugs.js'
+import { currentCall, defineService, event, isRpcError, method, type ShoalNode } from '../../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore } from '../../../src/keyed/index.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
+import { OUTBOX_BUGS, type OutboxBugName } from './outbox-bugs.ts'
 import {
   type Account,
   type Answer,
@@ -13,9 +13,9 @@ import {
   type Ledger,
   type Operation,
   RULES,
-} from './outbox-ledger.js'
-import { isReceipt, type Rows } from './rows.js'
-import { never, type World } from './world.js'
+} from './outbox-ledger.ts'
+import { isReceipt, type Rows } from './rows.ts'
+import { never, type World } from './world.ts'
 
 /** The node of one process. */
 export interface Process {

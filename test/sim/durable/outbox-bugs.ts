@@ -1,6 +1,6 @@
 /** The bugs that the simulation of durable events must catch. They are planted in the table or in the application. */
-import { RULES } from './outbox-ledger.js'
-import { isReceipt, type Rows, withEditedBook } from './rows.js'
+import { RULES } from './outbox-ledger.ts'
+import { isReceipt, type Rows, withEditedBook } from './rows.ts'
 
 export interface OutboxBug {
   readonly rule: string

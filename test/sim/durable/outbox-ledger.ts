@@ -3,7 +3,7 @@
  * group has handled, and compares the result with the answers and with the saved state.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { World } from './world.js'
+import type { World } from './world.ts'
 
 export const GROUPS = ['audit', 'mail'] as const
 export type Group = (typeof GROUPS)[number]

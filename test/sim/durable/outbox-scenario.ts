@@ -5,13 +5,13 @@
  *
  * The simulation does not judge how many calls fail during a fault.
  */
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { Application, type Process } from './outbox-application.js'
-import { OUTBOX_BUGS, type OutboxBugName } from './outbox-bugs.js'
-import { GROUPS, type Group, Ledger, type Operation, RULES } from './outbox-ledger.js'
-import type { DurableSimulation } from './sweep.js'
-import { DAY_MS, SILENT, type World } from './world.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { Application, type Process } from './outbox-application.ts'
+import { OUTBOX_BUGS, type OutboxBugName } from './outbox-bugs.ts'
+import { GROUPS, type Group, Ledger, type Operation, RULES } from './outbox-ledger.ts'
+import type { DurableSimulation } from './sweep.ts'
+import { DAY_MS, SILENT, type World } from './world.ts'
 
 const KEYS = ['a', 'b', 'c'] as const
 const STEPS = 60

@@ -1,9 +1,9 @@
 /** A few seeds of the simulation of durable events, and its controls. `npm run sim -- outbox 1 300` runs more. */
 import { expect, it } from 'vitest'
-import { IS_FULL_SUITE, IS_RELEASE_SUITE, itInReleaseSuite, longerForRelease } from '../../support/suite-size.js'
-import { OUTBOX_BUGS, type OutboxBugName } from './outbox-bugs.js'
-import { OUTBOX } from './outbox-scenario.js'
-import { sweep } from './sweep.js'
+import { IS_FULL_SUITE, IS_RELEASE_SUITE, itInReleaseSuite, longerForRelease } from '../../support/suite-size.ts'
+import { OUTBOX_BUGS, type OutboxBugName } from './outbox-bugs.ts'
+import { OUTBOX } from './outbox-scenario.ts'
+import { sweep } from './sweep.ts'
 
 // The fast suite runs seed 1. Seed 2 forgets its operations, and seed 3 has an absent group.
 const SEEDS = IS_FULL_SUITE ? { from: longerForRelease(2, 1), to: longerForRelease(3, 40) } : { to: 1 }

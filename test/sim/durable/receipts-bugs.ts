@@ -1,7 +1,7 @@
 /** The bugs that the simulation of receipts must catch. All but one are planted in the store of each node. */
-import type { KeyedStore } from '../../../src/keyed/index.js'
-import type { SourceEdit } from './build.js'
-import { isReceipt, withEditedBook } from './rows.js'
+import type { KeyedStore } from '../../../src/keyed/index.ts'
+import type { SourceEdit } from './build.ts'
+import { isReceipt, withEditedBook } from './rows.ts'
 
 type Save = KeyedStore['save']
 

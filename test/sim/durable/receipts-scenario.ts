@@ -6,14 +6,14 @@
  * The build under test moves operations into receipts at 3 instead of 32, so that a short run has many moves.
  */
 import { z } from 'zod'
-import type { ShoalNode } from '../../../src/index.js'
-import type { KeyedRow, KeyedStore, KeyedStoreState, SavedRow } from '../../../src/keyed/index.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
-import { importEditedBuild, type Shoal, type SourceEdit } from './build.js'
-import { ONCE, RECEIPT_BUGS, type ReceiptBug, type ReceiptBugName } from './receipts-bugs.js'
-import type { Rows } from './rows.js'
-import type { DurableSimulation } from './sweep.js'
-import { DAY_MS, never, SILENT, type World } from './world.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import type { KeyedRow, KeyedStore, KeyedStoreState, SavedRow } from '../../../src/keyed/index.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
+import { importEditedBuild, type Shoal, type SourceEdit } from './build.ts'
+import { ONCE, RECEIPT_BUGS, type ReceiptBug, type ReceiptBugName } from './receipts-bugs.ts'
+import type { Rows } from './rows.ts'
+import type { DurableSimulation } from './sweep.ts'
+import { DAY_MS, never, SILENT, type World } from './world.ts'
 
 const EARLY_MOVES: SourceEdit = { file: 'keyed/book/book.ts', from: 'MOVE_AT = 32', to: 'MOVE_AT = 3' }
 const ROUNDS = 5

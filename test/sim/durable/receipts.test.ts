@@ -6,10 +6,10 @@ import {
   itInFullSuite,
   itInReleaseSuite,
   longerForRelease,
-} from '../../support/suite-size.js'
-import { RECEIPT_BUGS, type ReceiptBugName } from './receipts-bugs.js'
-import { RECEIPTS } from './receipts-scenario.js'
-import { sweep } from './sweep.js'
+} from '../../support/suite-size.ts'
+import { RECEIPT_BUGS, type ReceiptBugName } from './receipts-bugs.ts'
+import { RECEIPTS } from './receipts-scenario.ts'
+import { sweep } from './sweep.ts'
 
 /** The first seed catches these bugs. The others need more seeds, or a build of their own. */
 const QUICK_BUGS: readonly ReceiptBugName[] = ['short-mark', 'early-removal']

@@ -1,5 +1,5 @@
 /** The table of a simulation, and the means with which a planted bug changes its rows. */
-import type { DueRow, KeyedRow, KeyedStore, SavedRow } from '../../../src/keyed/index.js'
+import type { DueRow, KeyedRow, KeyedStore, SavedRow } from '../../../src/keyed/index.ts'
 
 /** A `memoryStore`, which answers synchronously. */
 export interface Rows extends KeyedStore {

@@ -1,6 +1,6 @@
 /** Runs a range of seeds of a simulation in this folder, for its tests and for `npm run sim`. */
 import { parseArgs } from 'node:util'
-import { type Totals, World } from './world.js'
+import { type Totals, World } from './world.ts'
 
 export interface DurableSimulation<Bug extends string> {
   /** The name in `npm run sim`. */

@@ -1,5 +1,5 @@
 /** What the parts of one run share, in both simulations of this folder: random numbers, counters and problems. */
-import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
+import { type Random, randomInt, seededRandom } from '../../../src/base/random.ts'
 
 export const SILENT = { debug(): void {}, info(): void {}, warn(): void {}, error(): void {} }
 export const DAY_MS = 86_400_000

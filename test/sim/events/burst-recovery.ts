@@ -3,10 +3,10 @@
  * then a burst that occupies their link for seconds and the consumer group for over a minute. A short freeze or network
  * partition can follow. Traffic and failures are measured before the burst, during its backlog, and after the backlog.
  */
-import { type Random, randomInt, shuffle } from '../../../src/base/random.js'
-import type { ShoalNode } from '../../../src/index.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
-import type { LimitedBandwidth } from '../../support/network/limited-bandwidth.js'
+import { type Random, randomInt, shuffle } from '../../../src/base/random.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
+import type { LimitedBandwidth } from '../../support/network/limited-bandwidth.ts'
 
 interface Level {
   readonly bytesPerEvent: number

@@ -6,11 +6,11 @@
  * Every event that `publish` accepted for a group with `retries` must be handled, under its original ID.
  */
 
-import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
-import { type EventDelivery, isRpcError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { limitBandwidth } from '../../support/network/limited-bandwidth.js'
-import { checkBurstRecovery } from './burst-recovery.js'
+import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.ts'
+import { type EventDelivery, isRpcError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { limitBandwidth } from '../../support/network/limited-bandwidth.ts'
+import { checkBurstRecovery } from './burst-recovery.ts'
 
 /** How often each situation occurred, which shows that a sweep has tested it. */
 export type DeployCounts = Record<

@@ -1,7 +1,7 @@
 /** Runs the first seeds of the deploy simulation of events. `npm run sim -- events 1 2000` runs a range of seeds. */
 import { afterAll, expect, it } from 'vitest'
-import { IS_FULL_SUITE, longerForRelease, seeds } from '../../support/suite-size.js'
-import { type DeployCounts, noCounts, simulateDeploys } from './events-deploy-scenario.js'
+import { IS_FULL_SUITE, longerForRelease, seeds } from '../../support/suite-size.ts'
+import { type DeployCounts, noCounts, simulateDeploys } from './events-deploy-scenario.ts'
 
 const totals = noCounts()
 

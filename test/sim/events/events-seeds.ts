@@ -5,7 +5,7 @@
  */
 
 import { parseArgs } from 'node:util'
-import { type DeployCounts, noCounts, simulateDeploys } from './events-deploy-scenario.js'
+import { type DeployCounts, noCounts, simulateDeploys } from './events-deploy-scenario.ts'
 
 Error.stackTraceLimit = 0 // stack traces of handler errors would only slow the simulation down
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { bursts: { type: 'boolean' } } })

@@ -5,10 +5,10 @@
  */
 
 import { afterAll, expect, it } from 'vitest'
-import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
-import type { EventDelivery, ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { seeds } from '../../support/suite-size.js'
+import { type Random, randomInt, seededRandom } from '../../../src/base/random.ts'
+import type { EventDelivery, ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { seeds } from '../../support/suite-size.ts'
 
 const ORDERS = 400
 const MAILERS = 3

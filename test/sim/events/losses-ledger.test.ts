@@ -1,6 +1,6 @@
 /** Shows that the checker of lost events and one-way calls can fail. */
 import { expect, it } from 'vitest'
-import { type Counters, checkHistory, KEPT_MS, noCounters, type ProcessRecord, type Work } from './losses-ledger.js'
+import { type Counters, checkHistory, KEPT_MS, noCounters, type ProcessRecord, type Work } from './losses-ledger.ts'
 
 function processWith(name: string, counters: Partial<Counters> = {}, rest: Partial<ProcessRecord> = {}): ProcessRecord {
   const faults = [{ code: 'SERVICE_FAILED', at: 0 }]

@@ -6,9 +6,9 @@
  * held, so that each of its counters belongs to one kind.
  */
 
-import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
-import { type Client, defineService, event, isShoalError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.ts'
+import { type Client, defineService, event, isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 import {
   type CallKind,
   type EventKind,
@@ -20,7 +20,7 @@ import {
   type ProcessRecord,
   type Run,
   type Work,
-} from './losses-ledger.js'
+} from './losses-ledger.ts'
 
 type Role = 'worker' | 'web' | 'client'
 type Payload = [index: number, padding?: Uint8Array | undefined]

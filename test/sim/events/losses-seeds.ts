@@ -3,8 +3,8 @@
  * outcome occurred. `npm run sim -- losses 1 500` bundles this file and runs it. A single seed prints every step. The exit
  * code is 1 if a seed failed.
  */
-import { checkHistory, type Verdict } from './losses-ledger.js'
-import { simulateLosses } from './losses-scenario.js'
+import { checkHistory, type Verdict } from './losses-ledger.ts'
+import { simulateLosses } from './losses-scenario.ts'
 
 const [from = 1, to = from] = process.argv.slice(2).map(Number)
 if (from < to) Error.stackTraceLimit = 0 // stack traces of handler errors would only slow the simulation down

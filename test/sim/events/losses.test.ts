@@ -1,9 +1,9 @@
 /** Runs the first seeds of the simulation of lost events and one-way calls. `npm run sim -- losses 1 500` runs more. */
 
 import { afterAll, expect, it } from 'vitest'
-import { IS_FULL_SUITE, seeds } from '../../support/suite-size.js'
-import { checkHistory } from './losses-ledger.js'
-import { simulateLosses } from './losses-scenario.js'
+import { IS_FULL_SUITE, seeds } from '../../support/suite-size.ts'
+import { checkHistory } from './losses-ledger.ts'
+import { simulateLosses } from './losses-scenario.ts'
 
 const reached = new Set<string>()
 

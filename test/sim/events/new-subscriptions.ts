@@ -3,9 +3,9 @@
  * subscription. Nodes on the way subscribe too, packets are lost, and subscribers pause.
  */
 
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { isRpcError, isShoalError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { isRpcError, isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 const STEPS = ['call', 'one-way call', 'stream', 'event', 'held event', 'background'] as const
 const SUBSCRIPTIONS = [{}, {}, { group: 'plain' }, { group: 'retried', retries: 3 }]

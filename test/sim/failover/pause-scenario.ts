@@ -2,10 +2,10 @@
  * Pauses a caller or a provider in one phase of their connection, on a healthy network and in virtual time. Afterwards a
  * call, a stream, a one-way call and an event must each go through soon after the nodes list each other again.
  */
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { HEAD_BYTES, LENGTH_BYTES } from '../../../src/rpc/wire/frame.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { HEAD_BYTES, LENGTH_BYTES } from '../../../src/rpc/wire/frame.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const LIMIT_MS = 2_000
 const PAUSE_MS_MIN = 1_000

@@ -1,8 +1,8 @@
 /** A caller or a provider is paused at any moment of a connection's life. See `pause-scenario.ts`. */
 import { describe, expect, it } from 'vitest'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { longerForRelease, seeds } from '../../support/suite-size.js'
-import { describePlan, type PausePlan, PHASES, planPause, ROLES, simulatePause } from './pause-scenario.js'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { longerForRelease, seeds } from '../../support/suite-size.ts'
+import { describePlan, type PausePlan, PHASES, planPause, ROLES, simulatePause } from './pause-scenario.ts'
 
 function callerPause(phaseName: string, pauseMs: number): PausePlan {
   const phase = PHASES.find(({ name }) => name === phaseName)

@@ -3,10 +3,10 @@
  * its services, so a call succeeds only if the caller learns of the successor in time.
  */
 import { afterEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { lastMethodOf, provideAll, servicesOfRole } from '../../support/registry/realistic-provider.js'
-import { longerForRelease } from '../../support/suite-size.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { lastMethodOf, provideAll, servicesOfRole } from '../../support/registry/realistic-provider.ts'
+import { longerForRelease } from '../../support/suite-size.ts'
 
 const NODES = longerForRelease(50, 300)
 /** The time that a process needs to load before it joins. */

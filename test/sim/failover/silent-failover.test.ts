@@ -1,11 +1,11 @@
 /** Failover from a node that stops responding without closing its connections, in virtual time. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { type CallOptions, detached, type ShoalNode } from '../../../src/index.js'
-import { Peer } from '../../../src/rpc/channel/caller/peer.js'
-import { Channel } from '../../../src/rpc/channel/channel.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { MemoryFlow } from '../../../src/testing/memory-flow.js'
-import { cases, IS_FULL_SUITE, itInFullSuite } from '../../support/suite-size.js'
+import { type CallOptions, detached, type ShoalNode } from '../../../src/index.ts'
+import { Peer } from '../../../src/rpc/channel/caller/peer.ts'
+import { Channel } from '../../../src/rpc/channel/channel.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { MemoryFlow } from '../../../src/testing/memory-flow.ts'
+import { cases, IS_FULL_SUITE, itInFullSuite } from '../../support/suite-size.ts'
 
 interface Result {
   readonly startedAt: number

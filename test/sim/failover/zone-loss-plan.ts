@@ -1,5 +1,5 @@
 /** Generates, from a seed, a cluster that loses a zone and the disturbances that accompany the loss. */
-import { type Random, seededRandom } from '../../../src/base/random.js'
+import { type Random, seededRandom } from '../../../src/base/random.ts'
 
 export interface ZoneLossPlan {
   readonly seed: number

@@ -2,12 +2,12 @@
  * Silences a zone of a cluster that has realistic records, callers, events and a worker, and measures what the nodes
  * outside that zone experience. It observes only what a user can see.
  */
-import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
-import { defineService, method, type RpcError, type ShoalNode } from '../../../src/index.js'
-import { keepOne } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { provideAll, servicesOfRole } from '../../support/registry/realistic-provider.js'
-import type { ZoneLossPlan } from './zone-loss-plan.js'
+import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.ts'
+import { defineService, method, type RpcError, type ShoalNode } from '../../../src/index.ts'
+import { keepOne } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { provideAll, servicesOfRole } from '../../support/registry/realistic-provider.ts'
+import type { ZoneLossPlan } from './zone-loss-plan.ts'
 
 export interface ZoneLossResult {
   /** The duration of each call that began after the loss, or shortly before it. */

@@ -6,9 +6,9 @@
  * after a partition. `known-weaknesses.full.test.ts` reproduces that.
  */
 import { parseArgs } from 'node:util'
-import { isDisturbed, planZoneLoss, type ZoneLossPlan } from './zone-loss-plan.js'
-import { simulateZoneLoss } from './zone-loss-scenario.js'
-import { problemsOf, summarize, type ZoneLossRun } from './zone-loss-verdict.js'
+import { isDisturbed, planZoneLoss, type ZoneLossPlan } from './zone-loss-plan.ts'
+import { simulateZoneLoss } from './zone-loss-scenario.ts'
+import { problemsOf, summarize, type ZoneLossRun } from './zone-loss-verdict.ts'
 
 Error.stackTraceLimit = 0 // Stack traces of failed attempts would only slow the simulation down.
 const flag = { type: 'boolean' } as const

@@ -1,6 +1,6 @@
 /** Judges one simulated zone loss against the guarantees, and sums up the results of many. */
-import { isDisturbed, type ZoneLossPlan } from './zone-loss-plan.js'
-import type { ZoneLossResult } from './zone-loss-scenario.js'
+import { isDisturbed, type ZoneLossPlan } from './zone-loss-plan.ts'
+import type { ZoneLossResult } from './zone-loss-scenario.ts'
 
 export interface ZoneLossRun {
   readonly plan: ZoneLossPlan

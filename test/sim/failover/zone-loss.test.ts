@@ -1,10 +1,10 @@
 /** The loss of a whole zone: generated applications, and the failure detector by itself in larger clusters. */
 import { describe, expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { cases, itInFullSuite, longerForRelease, seeds } from '../../support/suite-size.js'
-import { planZoneLoss, type ZoneLossPlan } from './zone-loss-plan.js'
-import { simulateZoneLoss } from './zone-loss-scenario.js'
-import { problemsOf } from './zone-loss-verdict.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { cases, itInFullSuite, longerForRelease, seeds } from '../../support/suite-size.ts'
+import { planZoneLoss, type ZoneLossPlan } from './zone-loss-plan.ts'
+import { simulateZoneLoss } from './zone-loss-scenario.ts'
+import { problemsOf } from './zone-loss-verdict.ts'
 
 const SMALL: ZoneLossPlan = {
   ...planZoneLoss(8),

@@ -1,8 +1,8 @@
 /** With `profile: 'debug'`, a process that is paused at a breakpoint stays a member, and its work runs exactly once. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { currentCall, defineService, method, type NodeOptions, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { cases, IS_FULL_SUITE } from '../../support/suite-size.js'
+import { currentCall, defineService, method, type NodeOptions, stream } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { cases, IS_FULL_SUITE } from '../../support/suite-size.ts'
 
 const PAUSE_MINUTES = IS_FULL_SUITE ? 20 : 2
 const PAUSE_MS = PAUSE_MINUTES * 60_000

@@ -1,7 +1,7 @@
 /** An isolated node suspects every other member. When it is reconnected, the others must not adopt its verdicts. */
 import { describe, expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { itInFullSuite, seeds } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { itInFullSuite, seeds } from '../../support/suite-size.ts'
 
 /** The `lan` profile at four times its speed, as in the tests with network namespaces. */
 const QUICK = { probeIntervalMs: 250, probeTimeoutMs: 125, gossipIntervalMs: 50 }

@@ -1,7 +1,7 @@
 /** A partition that lasts until departures are omitted from push/pull, while new members replace the dead ones. */
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { seeds } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { seeds } from '../../support/suite-size.ts'
 
 it.each(seeds(3))('a long partition heals although one side has released records of the other, seed %i', (seed) => {
   // Nodes 1 to 17 are partitioned from the rest. Meanwhile node 18 leaves, and nodes 21 to 23 start.

@@ -3,8 +3,8 @@
  * look similar to a survivor.
  */
 import { describe, expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { seeds } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { seeds } from '../../support/suite-size.ts'
 
 const SEEDS = seeds(3)
 const SETTLED_MS = 6_000

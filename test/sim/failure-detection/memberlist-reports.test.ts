@@ -3,12 +3,12 @@
  * that shoal must show.
  */
 import { describe, expect, it } from 'vitest'
-import { Cluster, type ClusterOptions } from '../../../harness/sim/cluster.js'
-import { suspicionLimits } from '../../../src/membership/state/suspicion.js'
-import { cases, itInFullSuite, seeds } from '../../support/suite-size.js'
-import { tablesBounded } from '../membership/checkers.js'
-import { detectionBoundMs } from '../membership/detection.js'
-import { registryAgrees, viewsAgree } from '../membership/snapshot-checkers.js'
+import { Cluster, type ClusterOptions } from '../../../harness/sim/cluster.ts'
+import { suspicionLimits } from '../../../src/membership/state/suspicion.ts'
+import { cases, itInFullSuite, seeds } from '../../support/suite-size.ts'
+import { tablesBounded } from '../membership/checkers.ts'
+import { detectionBoundMs } from '../membership/detection.ts'
+import { registryAgrees, viewsAgree } from '../membership/snapshot-checkers.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

@@ -3,10 +3,10 @@
  * decide whether a member is dead.
  */
 import { describe, expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import type { Gate } from '../../../harness/sim/virtual-network.js'
-import { encodeMessage } from '../../../src/membership/wire/encode.js'
-import { cases, itInFullSuite, seeds } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import type { Gate } from '../../../harness/sim/virtual-network.ts'
+import { encodeMessage } from '../../../src/membership/wire/encode.ts'
+import { cases, itInFullSuite, seeds } from '../../support/suite-size.ts'
 
 const SEEDS = seeds(5)
 const SETTLED_MS = 15_000

@@ -2,12 +2,12 @@
  * The simulated service and its callers. Each request is recorded twice. The handler's record has exact times and
  * outlives a lost connection, and the caller's record shows that the guarantees also hold through RPC.
  */
-import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../src/index.js'
-import type { Database } from './database.js'
-import { type Answer, failureOf, type Operation, type State } from './history.js'
-import { type Action, Server } from './server.js'
-import type { Shape } from './shapes.js'
-import type { World } from './world.js'
+import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../src/index.ts'
+import type { Database } from './database.ts'
+import { type Answer, failureOf, type Operation, type State } from './history.ts'
+import { type Action, Server } from './server.ts'
+import type { Shape } from './shapes.ts'
+import type { World } from './world.ts'
 
 export interface CallPlan {
   readonly key: string

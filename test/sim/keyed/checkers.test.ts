@@ -1,7 +1,7 @@
 /** Shows that each checker of the `shoal/keyed` simulation can fail, and that it accepts the nearest correct history. */
 import { expect, it } from 'vitest'
-import { checkHistory, DAY_MS, type Violation } from './checkers.js'
-import { Counters } from './counters.js'
+import { checkHistory, DAY_MS, type Violation } from './checkers.ts'
+import { Counters } from './counters.ts'
 import {
   type Answer,
   emptyHistory,
@@ -10,7 +10,7 @@ import {
   type Repair,
   type Save,
   type State,
-} from './history.js'
+} from './history.ts'
 
 const key = 'a'
 /** The updates 2 and 3 share a save. */

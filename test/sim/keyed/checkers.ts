@@ -7,8 +7,8 @@
  * Keys with deletions do need a search, which is in `deletions.ts`.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { isLinearizable } from './deletions.js'
-import { ALARM_NAMES, type Commit, type History, type Operation, type Save, type State } from './history.js'
+import { isLinearizable } from './deletions.ts'
+import { ALARM_NAMES, type Commit, type History, type Operation, type Save, type State } from './history.ts'
 
 export interface Violation {
   readonly rule:

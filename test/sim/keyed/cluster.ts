@@ -1,11 +1,11 @@
 /** The nodes of the simulation, and the faults of their processes and their network. */
-import { inIsolatedContext } from '../../../src/base/async-context.js'
-import { unreachable } from '../../../src/base/errors.js'
-import type { ShoalNode } from '../../../src/index.js'
-import type { Application } from './application.js'
-import type { ClusterFault } from './counters.js'
-import type { Shape } from './shapes.js'
-import type { World } from './world.js'
+import { inIsolatedContext } from '../../../src/base/async-context.ts'
+import { unreachable } from '../../../src/base/errors.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import type { Application } from './application.ts'
+import type { ClusterFault } from './counters.ts'
+import type { Shape } from './shapes.ts'
+import type { World } from './world.ts'
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
 

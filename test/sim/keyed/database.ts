@@ -1,11 +1,11 @@
 /** A simulated database with an atomic compare-and-set. A query that was sent goes on even if its node is killed. */
-import type { ShoalNode } from '../../../src/index.js'
-import { type KeyedRow, type KeyedStore, memoryStore, type SavedRow } from '../../../src/keyed/index.js'
-import type { AttemptRecord, AttemptStore } from '../../../src/keyed/stores/store.js'
-import type { DatabaseFault } from './counters.js'
-import type { State } from './history.js'
-import { listOf, type Shape } from './shapes.js'
-import type { World } from './world.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { type KeyedRow, type KeyedStore, memoryStore, type SavedRow } from '../../../src/keyed/index.ts'
+import type { AttemptRecord, AttemptStore } from '../../../src/keyed/stores/store.ts'
+import type { DatabaseFault } from './counters.ts'
+import type { State } from './history.ts'
+import { listOf, type Shape } from './shapes.ts'
+import type { World } from './world.ts'
 
 interface Outage {
   readonly fault: DatabaseFault

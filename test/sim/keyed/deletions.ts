@@ -2,7 +2,7 @@
  * Checks that the history of a key with deletions is linearizable. One save can contain an update and the deletion that
  * erases it, so the commits do not show the whole order. This file searches for an order that explains every answer.
  */
-import type { Commit, Operation, State } from './history.js'
+import type { Commit, Operation, State } from './history.ts'
 
 /** A change or an observation of the state, at some instant between two times. States are compared as text. */
 interface Step {

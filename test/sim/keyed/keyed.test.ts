@@ -1,8 +1,8 @@
 /** A few seeds of the `shoal/keyed` simulation. `npm run sim -- keyed 1 1000` runs more. */
 import { expect, it } from 'vitest'
-import { itInFullSuite, longerForRelease } from '../../support/suite-size.js'
-import { Counters } from './counters.js'
-import { simulateKeyed } from './scenario.js'
+import { itInFullSuite, longerForRelease } from '../../support/suite-size.ts'
+import { Counters } from './counters.ts'
+import { simulateKeyed } from './scenario.ts'
 
 async function sweep(lastSeed: number): Promise<Counters> {
   const counters = new Counters()

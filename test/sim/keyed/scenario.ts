@@ -5,13 +5,13 @@
  *
  * The simulation does not judge how many calls fail during a fault.
  */
-import { Application, type Viewer } from './application.js'
-import { checkHistory, DAY_MS, dueAlarms, pendingAlarms, stalenessMs, timesStored } from './checkers.js'
-import { Cluster } from './cluster.js'
-import { CLUSTER_FAULTS, type Counters, DATABASE_FAULTS, SHAPE_FAULTS } from './counters.js'
-import { Database, PURGE_MS_MAX } from './database.js'
-import { type Action, LONG_DELAY_MS } from './server.js'
-import { World } from './world.js'
+import { Application, type Viewer } from './application.ts'
+import { checkHistory, DAY_MS, dueAlarms, pendingAlarms, stalenessMs, timesStored } from './checkers.ts'
+import { Cluster } from './cluster.ts'
+import { CLUSTER_FAULTS, type Counters, DATABASE_FAULTS, SHAPE_FAULTS } from './counters.ts'
+import { Database, PURGE_MS_MAX } from './database.ts'
+import { type Action, LONG_DELAY_MS } from './server.ts'
+import { World } from './world.ts'
 
 const ROUNDS = 2
 const BURSTS_PER_ROUND = 12

@@ -2,8 +2,8 @@
  * Runs a range of seeds of the `shoal/keyed` simulation: `npm run sim -- keyed 1 1000`. A single seed prints every step.
  * The exit code is 1 if a seed fails, or if a range never produces one of the required faults and outcomes.
  */
-import { Counters } from './counters.js'
-import { simulateKeyed } from './scenario.js'
+import { Counters } from './counters.ts'
+import { simulateKeyed } from './scenario.ts'
 
 const [from = 1, to = from] = process.argv.slice(2).map(Number)
 const isSweep = from !== to

@@ -1,12 +1,12 @@
 /** The keyed state of one server. It records its reads, updates, deletions and alarms for the checkers. */
-import type { Contract, ShoalNode } from '../../../src/index.js'
-import type { AlarmContext } from '../../../src/keyed/alarms/alarms.js'
-import { type KeyedStoreState, keyedState, withAlarms } from '../../../src/keyed/index.js'
-import type { Limits } from '../../../src/keyed/options.js'
-import type { Database } from './database.js'
-import { ALARM_NAMES, type AlarmName, type Answer, failureOf, type Operation, type State } from './history.js'
-import { type Document, documentOf, listOf, type Shape, shapeOf } from './shapes.js'
-import type { World } from './world.js'
+import type { Contract, ShoalNode } from '../../../src/index.ts'
+import type { AlarmContext } from '../../../src/keyed/alarms/alarms.ts'
+import { type KeyedStoreState, keyedState, withAlarms } from '../../../src/keyed/index.ts'
+import type { Limits } from '../../../src/keyed/options.ts'
+import type { Database } from './database.ts'
+import { ALARM_NAMES, type AlarmName, type Answer, failureOf, type Operation, type State } from './history.ts'
+import { type Document, documentOf, listOf, type Shape, shapeOf } from './shapes.ts'
+import type { World } from './world.ts'
 
 /** `reject` and `keep` append only to a state of even length. Otherwise they throw, or return their argument. */
 export type Action =

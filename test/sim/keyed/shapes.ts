@@ -1,5 +1,5 @@
 /** The two shapes in which the releases of the simulated service store a list. */
-import type { AlarmTimes, State } from './history.js'
+import type { AlarmTimes, State } from './history.ts'
 
 export type Shape = 0 | 1
 export type Document = ({ readonly items: State } | { readonly newestFirst: State }) & {

@@ -1,8 +1,8 @@
 /** What all parts of one run share: the network, the random numbers and the records. */
-import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import type { Counters } from './counters.js'
-import { type Answer, emptyHistory, type History, type Operation } from './history.js'
+import { type Random, randomInt, seededRandom } from '../../../src/base/random.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import type { Counters } from './counters.ts'
+import { type Answer, emptyHistory, type History, type Operation } from './history.ts'
 
 export class World {
   readonly net: TestNetwork

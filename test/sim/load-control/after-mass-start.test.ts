@@ -1,7 +1,7 @@
 /** A single start or freeze soon after a mass start must be noticed as quickly as at any other time. */
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { seeds } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { seeds } from '../../support/suite-size.ts'
 
 const FROZEN = 5
 

@@ -1,7 +1,7 @@
 /** A node that is busy with its own work must not take a few starts for a mass start, in which it fetches no records. */
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { cases } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { cases } from '../../support/suite-size.ts'
 
 const NODES = 12
 const WAVES = 3

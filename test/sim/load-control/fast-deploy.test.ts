@@ -1,7 +1,7 @@
 /** A fast rolling deploy must not be taken for a mass start, in which new instances take seconds to become known. */
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { cases } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { cases } from '../../support/suite-size.ts'
 
 const WAVE_INTERVAL_MS = 2_000
 /** Nearly all nodes know within 100 ms. The last few need further gossip rounds when many nodes start at once. */

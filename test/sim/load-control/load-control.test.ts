@@ -1,7 +1,7 @@
 /** Load control must throttle a cluster only when that helps, and must repair what it leaves out. */
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { itInFullSuite, seeds } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { itInFullSuite, seeds } from '../../support/suite-size.ts'
 
 /** The CPU costs of processes on two cores that run at the fraction `speed` of the normal speed. */
 function costsAt(speed: number) {

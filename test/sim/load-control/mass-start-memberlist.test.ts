@@ -1,7 +1,7 @@
 /** Plain memberlist nodes take part in a mass start, during which shoal nodes gossip less than usual. */
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { cases } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { cases } from '../../support/suite-size.ts'
 
 const NODES = 40
 const FOREIGN = [3, 9, 15, 21, 27, 33]

@@ -2,11 +2,11 @@
  * Load control: many processes on one machine have updates at the same time, and every message costs processor time.
  */
 import { expect, it } from 'vitest'
-import { realisticService } from '../../../harness/realistic-services.js'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { type MassEvent, runMassEvent } from '../../../harness/sim/mass-start.js'
-import type { SimNode } from '../../../harness/sim/sim-node.js'
-import { cases, IS_FULL_SUITE, itInFullSuite, seeds } from '../../support/suite-size.js'
+import { realisticService } from '../../../harness/realistic-services.ts'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { type MassEvent, runMassEvent } from '../../../harness/sim/mass-start.ts'
+import type { SimNode } from '../../../harness/sim/sim-node.ts'
+import { cases, IS_FULL_SUITE, itInFullSuite, seeds } from '../../support/suite-size.ts'
 
 /** Starts a cluster whose processors run at the fraction `speed` of the normal speed. */
 function massStart(nodes: number, speed: number, seed = 1): Cluster {

@@ -1,9 +1,9 @@
 /** The CPU quota of the simulator, and the events in a cluster of pods that have such a quota. */
 import { describe, expect, it } from 'vitest'
-import { CpuQuota } from '../../../harness/sim/cpu-quota.js'
-import { DISCOVERIES, POD_EVENTS, runPodEvent, runRollout } from '../../../harness/sim/pod-events.js'
-import { Process, Processors } from '../../../harness/sim/processors.js'
-import { EventQueue } from '../../../src/testing/event-queue.js'
+import { CpuQuota } from '../../../harness/sim/cpu-quota.ts'
+import { DISCOVERIES, POD_EVENTS, runPodEvent, runRollout } from '../../../harness/sim/pod-events.ts'
+import { Process, Processors } from '../../../harness/sim/processors.ts'
+import { EventQueue } from '../../../src/testing/event-queue.ts'
 
 describe('a CPU quota', () => {
   it.each([

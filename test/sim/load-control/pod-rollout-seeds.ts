@@ -6,7 +6,7 @@
  * registry lists a pod that still serves.
  */
 import { parseArgs } from 'node:util'
-import { runRollout } from '../../../harness/sim/pod-events.js'
+import { runRollout } from '../../../harness/sim/pod-events.ts'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

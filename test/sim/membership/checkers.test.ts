@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import type { Checker } from '../../../harness/sim/findings.js'
-import { MemberObserver } from '../../../harness/sim/member-observer.js'
-import type { ClusterSnapshot, NodeSnapshot, NodeStats, Observation } from '../../../harness/sim/observation.js'
-import { addCounts, emptyCounts, missingClasses } from '../../../harness/sim/tally.js'
-import { TRANSITIONS, transitionsLegal } from '../../../harness/sim/transitions.js'
-import { PROFILES } from '../../../src/membership/core/config.js'
+import type { Checker } from '../../../harness/sim/findings.ts'
+import { MemberObserver } from '../../../harness/sim/member-observer.ts'
+import type { ClusterSnapshot, NodeSnapshot, NodeStats, Observation } from '../../../harness/sim/observation.ts'
+import { addCounts, emptyCounts, missingClasses } from '../../../harness/sim/tally.ts'
+import { TRANSITIONS, transitionsLegal } from '../../../harness/sim/transitions.ts'
+import { PROFILES } from '../../../src/membership/core/config.ts'
 import {
   closedNodesSendNothing,
   deadStayDead,
@@ -16,9 +16,9 @@ import {
   oneIdentityPerIncarnation,
   packetsFit,
   tablesBounded,
-} from './checkers.js'
-import { crashesDetected, detectionBoundMs } from './detection.js'
-import { nothingDropped, nothingPending, registryAgrees, viewsAgree } from './snapshot-checkers.js'
+} from './checkers.ts'
+import { crashesDetected, detectionBoundMs } from './detection.ts'
+import { nothingDropped, nothingPending, registryAgrees, viewsAgree } from './snapshot-checkers.ts'
 
 type Seen = Observation & { readonly type: 'member' }
 

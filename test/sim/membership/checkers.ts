@@ -3,8 +3,8 @@
  * run and records those that violate its invariant, without knowing how nodes work inside. `harness/sim/transitions.ts`
  * checks the order of member states.
  */
-import { type Checker, Findings, viewKey } from '../../../harness/sim/findings.js'
-import { isRejoinedMemberlistNode } from '../../../harness/sim/transitions.js'
+import { type Checker, Findings, viewKey } from '../../../harness/sim/findings.ts'
+import { isRejoinedMemberlistNode } from '../../../harness/sim/transitions.ts'
 
 /**
  * The incarnation that an observer holds for a member never decreases. Unless packets are forged, only the member

@@ -3,10 +3,10 @@
  * against that bound. The bound is strict only in a network without packet loss.
  */
 
-import type { Checker } from '../../../harness/sim/findings.js'
-import type { Observation } from '../../../harness/sim/observation.js'
-import type { SwimConfig } from '../../../src/membership/core/config.js'
-import { suspicionLimits } from '../../../src/membership/state/suspicion.js'
+import type { Checker } from '../../../harness/sim/findings.ts'
+import type { Observation } from '../../../harness/sim/observation.ts'
+import type { SwimConfig } from '../../../src/membership/core/config.ts'
+import { suspicionLimits } from '../../../src/membership/state/suspicion.ts'
 
 /**
  * Each of n nodes probes one random member per interval, so a member goes unprobed for k intervals with probability

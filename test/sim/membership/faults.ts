@@ -4,10 +4,10 @@
  * them.
  */
 
-import type { Cluster } from '../../../harness/sim/cluster.js'
-import type { Conditions } from '../../../harness/sim/virtual-network.js'
-import { randomInt, shuffle } from '../../../src/base/random.js'
-import { suspicionLimits } from '../../../src/membership/state/suspicion.js'
+import type { Cluster } from '../../../harness/sim/cluster.ts'
+import type { Conditions } from '../../../harness/sim/virtual-network.ts'
+import { randomInt, shuffle } from '../../../src/base/random.ts'
+import { suspicionLimits } from '../../../src/membership/state/suspicion.ts'
 
 export interface ChaosOptions {
   readonly durationMs: number

@@ -4,15 +4,15 @@
  * alive.
  */
 
-import type { MemberSeen } from '../../../harness/sim/observation.js'
-import { EMPTY_BYTES } from '../../../src/base/bytes.js'
-import { type Random, randomInt } from '../../../src/base/random.js'
-import { INCARNATION_MAX } from '../../../src/membership/state/precedence.js'
-import { encodeCompound } from '../../../src/membership/wire/compound.js'
-import { encodeMessage } from '../../../src/membership/wire/encode.js'
-import { type Alive, MESSAGE_TYPE } from '../../../src/membership/wire/messages.js'
-import { encodeMessage as encodeRegistryMessage } from '../../../src/registry/records/codec.js'
-import { damaged, pick, randomBytes } from '../../support/network/hostile-bytes.js'
+import type { MemberSeen } from '../../../harness/sim/observation.ts'
+import { EMPTY_BYTES } from '../../../src/base/bytes.ts'
+import { type Random, randomInt } from '../../../src/base/random.ts'
+import { INCARNATION_MAX } from '../../../src/membership/state/precedence.ts'
+import { encodeCompound } from '../../../src/membership/wire/compound.ts'
+import { encodeMessage } from '../../../src/membership/wire/encode.ts'
+import { type Alive, MESSAGE_TYPE } from '../../../src/membership/wire/messages.ts'
+import { encodeMessage as encodeRegistryMessage } from '../../../src/registry/records/codec.ts'
+import { damaged, pick, randomBytes } from '../../support/network/hostile-bytes.ts'
 
 /** The number of forged names, which is far more than fit into a member table of `FORGED_MEMBERS_MAX`. */
 const NAMES = 500

@@ -1,7 +1,7 @@
 /** Restarts of every kind, and the reaping of departed members, with the real state machines in virtual time. */
 import { describe, expect, it } from 'vitest'
-import { itInFullSuite, seeds } from '../../support/suite-size.js'
-import { NamedCluster, type NamedProcess } from './named-cluster.js'
+import { itInFullSuite, seeds } from '../../support/suite-size.ts'
+import { NamedCluster, type NamedProcess } from './named-cluster.ts'
 
 const SEEDS = seeds(5)
 const HOUR_MS = 3_600_000

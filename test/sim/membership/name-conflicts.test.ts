@@ -3,8 +3,8 @@
  * state machines run in virtual time.
  */
 import { describe, expect, it } from 'vitest'
-import { seeds } from '../../support/suite-size.js'
-import { NamedCluster, type NamedProcess } from './named-cluster.js'
+import { seeds } from '../../support/suite-size.ts'
+import { NamedCluster, type NamedProcess } from './named-cluster.ts'
 
 const SEEDS = seeds(8)
 const LOSSES = [0, 0.2]

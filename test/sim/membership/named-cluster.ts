@@ -3,15 +3,15 @@
  * conflicts. The test starts, kills and partitions the processes itself, and then inspects their member lists.
  */
 
-import type { Observation } from '../../../harness/sim/observation.js'
-import { SimNode } from '../../../harness/sim/sim-node.js'
-import { type Conditions, VirtualNetwork } from '../../../harness/sim/virtual-network.js'
-import { formatHostPort, type HostPort } from '../../../src/base/address.js'
-import { type Random, seededRandom } from '../../../src/base/random.js'
-import { resolveSwimConfig, type SwimConfig } from '../../../src/membership/core/config.js'
-import type { Notice } from '../../../src/membership/core/effects.js'
-import { Envelope } from '../../../src/membership/net/envelope.js'
-import { EventQueue } from '../../../src/testing/event-queue.js'
+import type { Observation } from '../../../harness/sim/observation.ts'
+import { SimNode } from '../../../harness/sim/sim-node.ts'
+import { type Conditions, VirtualNetwork } from '../../../harness/sim/virtual-network.ts'
+import { formatHostPort, type HostPort } from '../../../src/base/address.ts'
+import { type Random, seededRandom } from '../../../src/base/random.ts'
+import { resolveSwimConfig, type SwimConfig } from '../../../src/membership/core/config.ts'
+import type { Notice } from '../../../src/membership/core/effects.ts'
+import { Envelope } from '../../../src/membership/net/envelope.ts'
+import { EventQueue } from '../../../src/testing/event-queue.ts'
 
 const EPOCH_MS = 1_767_225_600_000
 const CALM: Conditions = { lossRate: 0, latencyMs: 0.5, jitterMs: 1, duplicateRate: 0 }

@@ -4,11 +4,11 @@
  * `test/unit/membership/events.test.ts`.
  */
 import { describe, expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { cases, itInFullSuite, seeds } from '../../support/suite-size.js'
-import { provideAll } from './faults.js'
-import { replayCommand, type SimulationOptions, simulate } from './simulate.js'
-import { registryAgrees } from './snapshot-checkers.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { cases, itInFullSuite, seeds } from '../../support/suite-size.ts'
+import { provideAll } from './faults.ts'
+import { replayCommand, type SimulationOptions, simulate } from './simulate.ts'
+import { registryAgrees } from './snapshot-checkers.ts'
 
 function replay(seed: number, options: Partial<SimulationOptions> = {}): void {
   const run = { scenario: 'swarm', nodes: 8, loss: 0.2, seed, ...options }

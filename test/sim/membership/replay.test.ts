@@ -3,10 +3,10 @@ import { execFile } from 'node:child_process'
 import { rm } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { bundle } from '../../../harness/bundle.js'
-import { itInFullSuite } from '../../support/suite-size.js'
-import { simulate } from './simulate.js'
-import { SweepSum } from './sweep.js'
+import { bundle } from '../../../harness/bundle.ts'
+import { itInFullSuite } from '../../support/suite-size.ts'
+import { simulate } from './simulate.ts'
+import { SweepSum } from './sweep.ts'
 
 const SEEDS = 3
 

@@ -1,5 +1,5 @@
 /** Formats the result of a sweep: its durations, its counts, and the required events that never occurred. */
-import type { SweepSum } from './sweep.js'
+import type { SweepSum } from './sweep.ts'
 
 const COUNTS_PER_LINE = 4
 

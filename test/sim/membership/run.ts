@@ -10,10 +10,10 @@ import { fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { report } from './report.js'
-import { SCENARIOS } from './scenarios.js'
-import { replayCommand, type SimulationResult, simulate } from './simulate.js'
-import { SweepSum } from './sweep.js'
+import { report } from './report.ts'
+import { SCENARIOS } from './scenarios.ts'
+import { replayCommand, type SimulationResult, simulate } from './simulate.ts'
+import { SweepSum } from './sweep.ts'
 
 const { values } = parseArgs({
   options: {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { cases, IS_FULL_SUITE, itInFullSuite } from '../../support/suite-size.js'
-import { sweep } from './sweep.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { cases, IS_FULL_SUITE, itInFullSuite } from '../../support/suite-size.ts'
+import { sweep } from './sweep.ts'
 
 /** The full suite also requires that every fault of the scenario occurs, which takes several seeds. */
 function expectInvariants(scenario: string, nodes: number, fullSeeds: number = 5): void {

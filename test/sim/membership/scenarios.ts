@@ -3,17 +3,17 @@
  * fails if one of them never occurred. The invariants are defined by the checkers.
  */
 
-import type { Cluster, ClusterOptions } from '../../../harness/sim/cluster.js'
-import type { Checker } from '../../../harness/sim/findings.js'
-import type { RunClass } from '../../../harness/sim/tally.js'
-import { TRANSITIONS } from '../../../harness/sim/transitions.js'
-import { pushPullIntervalMs } from '../../../src/membership/core/scaling.js'
-import { suspicionLimits } from '../../../src/membership/state/suspicion.js'
-import { leavesAreNotDeaths, nobodySuspected, noFalseDeaths } from './checkers.js'
-import { crashesDetected, detectionBoundMs } from './detection.js'
-import { provideAll, runChaos } from './faults.js'
-import { nothingPending, registryAgrees, viewsAgree } from './snapshot-checkers.js'
-import { runSwarm, swarmPlan } from './swarm.js'
+import type { Cluster, ClusterOptions } from '../../../harness/sim/cluster.ts'
+import type { Checker } from '../../../harness/sim/findings.ts'
+import type { RunClass } from '../../../harness/sim/tally.ts'
+import { TRANSITIONS } from '../../../harness/sim/transitions.ts'
+import { pushPullIntervalMs } from '../../../src/membership/core/scaling.ts'
+import { suspicionLimits } from '../../../src/membership/state/suspicion.ts'
+import { leavesAreNotDeaths, nobodySuspected, noFalseDeaths } from './checkers.ts'
+import { crashesDetected, detectionBoundMs } from './detection.ts'
+import { provideAll, runChaos } from './faults.ts'
+import { nothingPending, registryAgrees, viewsAgree } from './snapshot-checkers.ts'
+import { runSwarm, swarmPlan } from './swarm.ts'
 
 export interface Run {
   readonly cluster: Cluster

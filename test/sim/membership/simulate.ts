@@ -1,9 +1,9 @@
 /** Runs one scenario with one seed, checks the invariants, and returns the result. */
 
-import { Cluster } from '../../../harness/sim/cluster.js'
-import type { Checker } from '../../../harness/sim/findings.js'
-import { addCounts, type RunCounts } from '../../../harness/sim/tally.js'
-import { transitionsLegal } from '../../../harness/sim/transitions.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import type { Checker } from '../../../harness/sim/findings.ts'
+import { addCounts, type RunCounts } from '../../../harness/sim/tally.ts'
+import { transitionsLegal } from '../../../harness/sim/transitions.ts'
 import {
   closedNodesSendNothing,
   deadStayDead,
@@ -12,10 +12,10 @@ import {
   oneIdentityPerIncarnation,
   packetsFit,
   tablesBounded,
-} from './checkers.js'
-import { FORGED_MEMBERS_MAX, FORGED_QUEUE_MAX } from './forgery.js'
-import { SCENARIOS } from './scenarios.js'
-import { nothingDropped } from './snapshot-checkers.js'
+} from './checkers.ts'
+import { FORGED_MEMBERS_MAX, FORGED_QUEUE_MAX } from './forgery.ts'
+import { SCENARIOS } from './scenarios.ts'
+import { nothingDropped } from './snapshot-checkers.ts'
 
 export interface SimulationOptions {
   readonly scenario: string

@@ -3,8 +3,8 @@
  * its violations as sentences.
  */
 
-import type { ClusterSnapshot, MemberSeen, NodeSnapshot } from '../../../harness/sim/observation.js'
-import type { DropReason } from '../../../src/membership/core/swim-contract.js'
+import type { ClusterSnapshot, MemberSeen, NodeSnapshot } from '../../../harness/sim/observation.ts'
+import type { DropReason } from '../../../src/membership/core/swim-contract.ts'
 
 /**
  * Every running node lists exactly the running nodes as alive, each with its latest boot ID. A crashed node is dead or

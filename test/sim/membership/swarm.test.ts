@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { sweep } from './sweep.js'
+import { sweep } from './sweep.ts'
 
 // `sweep.full.test.ts` runs 1,000 seeds, and also requires that every fault and transition occurs.
 it('8 nodes keep every invariant under a random mixture of faults and converge afterwards', () => {

@@ -4,9 +4,9 @@
  * returns.
  */
 
-import type { Cluster, ClusterOptions } from '../../../harness/sim/cluster.js'
-import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
-import { FORGED_MEMBERS_MAX, FORGED_QUEUE_MAX, forgedPacket } from './forgery.js'
+import type { Cluster, ClusterOptions } from '../../../harness/sim/cluster.ts'
+import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.ts'
+import { FORGED_MEMBERS_MAX, FORGED_QUEUE_MAX, forgedPacket } from './forgery.ts'
 
 /** The fraction of seeds that enable each kind of fault. */
 const FAULTS = {

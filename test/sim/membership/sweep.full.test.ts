@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { itInReleaseSuite, longerForRelease } from '../../support/suite-size.js'
+import { itInReleaseSuite, longerForRelease } from '../../support/suite-size.ts'
 
 const CHAOS_SEEDS = 20
 /** With fewer than 100 seeds, some required transitions never occur. */
@@ -13,7 +13,7 @@ const SPLIT_SEEDS = 5
 function run(...options: string[]): Promise<{ code: number | null; tail: string }> {
   return new Promise((resolve) => {
     const script = fileURLToPath(new URL('run.ts', import.meta.url))
-    const child = spawn(process.execPath, ['--import', 'tsx', script, ...options])
+    const child = spawn(process.execPath, [script, ...options])
     let output = ''
     const collect = (chunk: Buffer): void => {
       output = (output + chunk.toString()).slice(-6_000)

@@ -1,8 +1,8 @@
 /** Sums up the results of a scenario over many seeds, and runs such a sweep in the current process for tests. */
 
-import { addCounts, emptyCounts, missingClasses, type RunClass, type RunCounts } from '../../../harness/sim/tally.js'
-import { SCENARIOS } from './scenarios.js'
-import { replayCommand, type SimulationOptions, type SimulationResult, simulate } from './simulate.js'
+import { addCounts, emptyCounts, missingClasses, type RunClass, type RunCounts } from '../../../harness/sim/tally.ts'
+import { SCENARIOS } from './scenarios.ts'
+import { replayCommand, type SimulationOptions, type SimulationResult, simulate } from './simulate.ts'
 
 export class SweepSum {
   readonly scenario: string

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { viewsAgree } from './snapshot-checkers.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { viewsAgree } from './snapshot-checkers.ts'
 
 const NODES = 1_000
 

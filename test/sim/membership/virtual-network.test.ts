@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { VirtualNetwork } from '../../../harness/sim/virtual-network.js'
-import { seededRandom } from '../../../src/base/random.js'
-import { EventQueue } from '../../../src/testing/event-queue.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { VirtualNetwork } from '../../../harness/sim/virtual-network.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import { EventQueue } from '../../../src/testing/event-queue.ts'
 
 const [a, b] = ['10.0.0.1', '10.0.0.2'].map((host) => ({ host, port: 7_946 })) as [
   { host: string; port: number },

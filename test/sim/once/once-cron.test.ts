@@ -4,11 +4,11 @@
  */
 
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { isShoalError, type ShoalNode } from '../../../src/index.js'
-import { cronCoordinator } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { longerForRelease, seeds } from '../../support/suite-size.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { cronCoordinator } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { longerForRelease, seeds } from '../../support/suite-size.ts'
 
 /** The time that `cronCoordinator` has for a decision. */
 const DEADLINE_MS = 4_000

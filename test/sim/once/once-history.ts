@@ -1,5 +1,5 @@
 /** What happened to the jobs of one `shoal/once` simulation, and the checks that this history must pass. */
-import type { Outcome } from '../../../src/once/lease.js'
+import type { Outcome } from '../../../src/once/lease.ts'
 
 export interface Job {
   readonly id: string

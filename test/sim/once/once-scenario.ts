@@ -6,13 +6,13 @@
  * cluster is small and the run is short, so that thousands of seeds are affordable.
  */
 
-import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
-import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.js'
-import { cronCoordinator, keepOne, type QuorumOptions, runOnce, type WorkContext } from '../../../src/once/index.js'
-import { isLease, isWorkerId, ONCE_SERVICE } from '../../../src/once/lease.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { floodLeases, giveToTable } from '../../support/add-ons/finished-jobs.js'
-import { checkJob, type Fault, hasOutcome, type Job, type JobRun, type Period } from './once-history.js'
+import { type Random, randomInt, seededRandom } from '../../../src/base/random.ts'
+import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.ts'
+import { cronCoordinator, keepOne, type QuorumOptions, runOnce, type WorkContext } from '../../../src/once/index.ts'
+import { isLease, isWorkerId, ONCE_SERVICE } from '../../../src/once/lease.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { floodLeases, giveToTable } from '../../support/add-ons/finished-jobs.ts'
+import { checkJob, type Fault, hasOutcome, type Job, type JobRun, type Period } from './once-history.ts'
 
 const FAILURES = ['crash', 'leave', 'deploy', 'freeze', 'partition'] as const
 /** A deploy replaces participants with idle processes, which do not count toward a quorum. */

@@ -2,7 +2,7 @@
  * Runs a range of seeds of the `shoal/once` simulation, and prints the problems and totals: `npm run sim -- once 1 2000`.
  * With a single seed, it prints every step.
  */
-import { COUNTED, emptyCounts, simulateOnce } from './once-scenario.js'
+import { COUNTED, emptyCounts, simulateOnce } from './once-scenario.ts'
 
 Error.stackTraceLimit = 0 // stack traces of timeout errors would only slow the simulation down
 const [from = 1, to = from] = process.argv.slice(2).map(Number)

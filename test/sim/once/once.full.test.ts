@@ -1,6 +1,6 @@
 /** Runs 61 seeds of the `shoal/once` simulation. `once-seeds.ts` runs thousands, or one with a log of every step. */
 import { afterAll, expect, it } from 'vitest'
-import { COUNTED, emptyCounts, simulateOnce } from './once-scenario.js'
+import { COUNTED, emptyCounts, simulateOnce } from './once-scenario.ts'
 
 /** In few seeds does a job return after its abort, so one that does is added. */
 const DISTRUSTED_SEED = 94

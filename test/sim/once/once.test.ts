@@ -1,6 +1,6 @@
 /** Two seeds of the `shoal/once` simulation. `once.full.test.ts` runs more. */
 import { expect, it } from 'vitest'
-import { simulateOnce } from './once-scenario.js'
+import { simulateOnce } from './once-scenario.ts'
 
 it('finishes or reports each job while a rolling deploy aborts runs', async () => {
   const { problems, counts } = await simulateOnce(79)

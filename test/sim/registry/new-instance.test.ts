@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { realisticService } from '../../../harness/realistic-services.js'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { itInFullSuite } from '../../support/suite-size.js'
+import { realisticService } from '../../../harness/realistic-services.ts'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { itInFullSuite } from '../../support/suite-size.ts'
 
 /** More than a node reaches directly, so that updates must be relayed. */
 const NODES = 42

@@ -1,7 +1,7 @@
 /** Measures how records that exceed a gossip packet spread through a simulated cluster, and what that costs. */
 import { describe, expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { cases, itInFullSuite, longerForRelease } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { cases, itInFullSuite, longerForRelease } from '../../support/suite-size.ts'
 
 const OWNER = 1
 const SERVICES = 15

@@ -1,8 +1,8 @@
 /** The registry in virtual time: a thousand services, lost gossip, large metadata, and the cost of rechecks. */
 import { describe, expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { idleCost, lostUpdate, statusSpread } from '../../../harness/sim/registry-measurements.js'
-import { cases, itInFullSuite } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { idleCost, lostUpdate, statusSpread } from '../../../harness/sim/registry-measurements.ts'
+import { cases, itInFullSuite } from '../../support/suite-size.ts'
 
 itInFullSuite('with 1,000 services on 50 nodes, 99 % of status changes reach every node within a second', () => {
   const times = statusSpread({ nodes: 50, servicesPerNode: 20, changes: 20, lossRate: 0, seed: 1 })

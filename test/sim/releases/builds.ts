@@ -4,9 +4,9 @@ import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleRelease, bundleWorkingTree, type EditSource, nameOf } from '../../../harness/releases.js'
-import type * as main from '../../../src/index.js'
-import type * as testing from '../../../src/testing/index.js'
+import { bundleRelease, bundleWorkingTree, type EditSource, nameOf } from '../../../harness/releases.ts'
+import type * as main from '../../../src/index.ts'
+import type * as testing from '../../../src/testing/index.ts'
 
 /** The exports of a build. They have today's types, but the programs may use only what the latest release offers. */
 export type Shoal = typeof main & typeof testing

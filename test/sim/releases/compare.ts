@@ -1,7 +1,7 @@
 /** Compares two runs of one program, and returns everything that the release did better than the candidate. */
 
-import { quantile } from '../quantile.js'
-import type { Observation, Observations } from './observations.js'
+import { quantile } from '../quantile.ts'
+import type { Observation, Observations } from './observations.ts'
 
 export interface Finding {
   readonly kind:

@@ -1,6 +1,6 @@
 /** The only differences that the simulation accepts. Apart from shoal's own headers, an entry needs an upgrade step. */
-import { HINT_HEADER } from '../../../src/base/names.js'
-import type { Finding } from './compare.js'
+import { HINT_HEADER } from '../../../src/base/names.ts'
+import type { Finding } from './compare.ts'
 
 interface Exclusion {
   readonly name: string

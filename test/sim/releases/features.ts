@@ -1,6 +1,6 @@
 /** Counts which features a run exercised, so that a sweep cannot pass without testing anything. */
-import type { Observations } from './observations.js'
-import type { Program } from './program.js'
+import type { Observations } from './observations.ts'
+import type { Program } from './program.ts'
 
 /** Returns a name for each successful use of a feature. A name is repeated as often as the feature was used. */
 export function* featuresOf(program: Program, observations: Observations): Iterable<string> {

@@ -1,7 +1,7 @@
 /** Generates an ordinary program from a seed: it has no injected faults, and stays within the capacity of its services. */
-import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
-import { between, pick } from '../workloads/workload-plan.js'
-import { type Activity, type Operation, type Pace, type Program, SCHEMA_NAMES, type Subscriber } from './program.js'
+import { type Random, randomInt, seededRandom, shuffle } from '../../../src/base/random.ts'
+import { between, pick } from '../workloads/workload-plan.ts'
+import { type Activity, type Operation, type Pace, type Program, SCHEMA_NAMES, type Subscriber } from './program.ts'
 
 type Layout = Pick<Program, 'providers' | 'otherMembers' | 'clients' | 'maxInFlight' | 'subscribers'>
 

@@ -1,12 +1,12 @@
 /** The contracts, middleware, service handlers and event handlers that each member of a generated program runs. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { z } from 'zod'
-import type { Middleware, OutgoingMiddleware, ShoalNode } from '../../../src/index.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
-import type { Shoal } from './builds.js'
-import type { Observations } from './observations.js'
-import { type Program, SCHEMA_NAMES, type SchemaName, type Subscriber } from './program.js'
-import { createSchemas } from './schemas.js'
+import type { Middleware, OutgoingMiddleware, ShoalNode } from '../../../src/index.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
+import type { Shoal } from './builds.ts'
+import type { Observations } from './observations.ts'
+import { type Program, SCHEMA_NAMES, type SchemaName, type Subscriber } from './program.ts'
+import { createSchemas } from './schemas.ts'
 
 /** One run of a program on one build. */
 export interface Run {

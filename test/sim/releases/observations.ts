@@ -1,5 +1,5 @@
 /** What a program observes in one run. Each observation has the same ID on every build. */
-import type { SchemaName } from './program.js'
+import type { SchemaName } from './program.ts'
 
 /** The outcome of an operation for its caller, or one run of a handler. */
 export interface Observation {

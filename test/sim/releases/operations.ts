@@ -1,12 +1,12 @@
 /** Performs one operation of an activity through the public API, and records its outcome. */
 import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
-import { unreachable } from '../../../src/base/errors.js'
-import { seededRandom } from '../../../src/base/random.js'
-import type { Client, ShoalNode } from '../../../src/index.js'
-import { feedsContract, type Message, methodOf, type Run } from './handlers.js'
-import type { Activity, Operation } from './program.js'
-import { generateValue } from './schemas.js'
+import { unreachable } from '../../../src/base/errors.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import type { Client, ShoalNode } from '../../../src/index.ts'
+import { feedsContract, type Message, methodOf, type Run } from './handlers.ts'
+import type { Activity, Operation } from './program.ts'
+import { generateValue } from './schemas.ts'
 
 export type Caller = ShoalNode | Client
 

@@ -1,5 +1,5 @@
 /** Describes a generated program as plain data, so that every build runs exactly the same program. */
-import type { Workload } from '../workloads/workload-plan.js'
+import type { Workload } from '../workloads/workload-plan.ts'
 
 /** When the operations of an activity start. */
 export type Pace =

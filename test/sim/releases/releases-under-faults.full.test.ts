@@ -3,11 +3,11 @@
  * `npm run sim -- releases` runs many more.
  */
 import { beforeAll, describe, expect, it } from 'vitest'
-import { isInHistory, LATEST_RELEASE } from '../../../harness/releases.js'
-import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { type Build, importBuild, importFaultyBuild } from './builds.js'
-import { FaultSweep } from './faults/sweep.js'
-import { describeRegression } from './sweep.js'
+import { isInHistory, LATEST_RELEASE } from '../../../harness/releases.ts'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.ts'
+import { type Build, importBuild, importFaultyBuild } from './builds.ts'
+import { FaultSweep } from './faults/sweep.ts'
+import { describeRegression } from './sweep.ts'
 
 /** These faults show that the comparison can fail, each in one program. Choose new seeds if a generator changes. */
 const REGRESSIONS = [

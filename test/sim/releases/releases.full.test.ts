@@ -1,9 +1,9 @@
 /** Runs a few generated programs on the latest release and on the working tree. `npm run sim -- releases` runs more. */
 import { beforeAll, describe, expect, it } from 'vitest'
-import { isInHistory, LATEST_RELEASE } from '../../../harness/releases.js'
-import { IS_RELEASE_SUITE } from '../../support/suite-size.js'
-import { type Build, importBuild, importFaultyBuild, type PlantedFault } from './builds.js'
-import { describeRegression, Sweep } from './sweep.js'
+import { isInHistory, LATEST_RELEASE } from '../../../harness/releases.ts'
+import { IS_RELEASE_SUITE } from '../../support/suite-size.ts'
+import { type Build, importBuild, importFaultyBuild, type PlantedFault } from './builds.ts'
+import { describeRegression, Sweep } from './sweep.ts'
 
 const START_HANDLER = 'startHandler(this.#parts.rpc, subscriber, run, this.#parts.clock.monotonicMs())'
 /** Each fault shows that one kind of comparison can fail. */

@@ -1,15 +1,15 @@
 /** Runs a generated program on the test network of one build: its members, clients, activities and deploy. */
 
-import { unreachable } from '../../../src/base/errors.js'
-import { seededRandom } from '../../../src/base/random.js'
-import type { ShoalNode } from '../../../src/index.js'
-import { DISTRIBUTIONS } from '../workloads/workload-run.js'
-import type { Shoal } from './builds.js'
-import { installHandlers, middlewareOf, type Run, tenants } from './handlers.js'
-import { simulateHeapLimit } from './heap-limit.js'
-import { Observations } from './observations.js'
-import { type Caller, observeOperation } from './operations.js'
-import type { Activity, Program } from './program.js'
+import { unreachable } from '../../../src/base/errors.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import { DISTRIBUTIONS } from '../workloads/workload-run.ts'
+import type { Shoal } from './builds.ts'
+import { installHandlers, middlewareOf, type Run, tenants } from './handlers.ts'
+import { simulateHeapLimit } from './heap-limit.ts'
+import { Observations } from './observations.ts'
+import { type Caller, observeOperation } from './operations.ts'
+import type { Activity, Program } from './program.ts'
 
 /** The current process of each member and client. */
 type Processes = Map<string, Caller>

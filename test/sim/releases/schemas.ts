@@ -1,7 +1,7 @@
 /** The zod schemas of the generated programs, with valid and invalid values for each. */
 import { z } from 'zod'
-import { type Random, randomInt } from '../../../src/base/random.js'
-import type { SchemaName } from './program.js'
+import { type Random, randomInt } from '../../../src/base/random.ts'
+import type { SchemaName } from './program.ts'
 
 /** Limits the time that the simulation takes if a build expands the whole schema. Values have at most 3 levels. */
 const FILTER_LEVELS_MAX = 8

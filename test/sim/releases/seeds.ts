@@ -6,13 +6,13 @@
  * A single seed prints its program and the details. The exit code is 1 if a regression is not excluded.
  */
 import { inspect, parseArgs } from 'node:util'
-import { LATEST_RELEASE } from '../../../harness/releases.js'
-import { importBuild } from './builds.js'
-import { EXCLUSIONS } from './exclusions.js'
-import { generateFaultProgram } from './faults/generate.js'
-import { FaultSweep } from './faults/sweep.js'
-import { generateProgram } from './generate.js'
-import { countSeeds, describeRegression, type Regression, Sweep } from './sweep.js'
+import { LATEST_RELEASE } from '../../../harness/releases.ts'
+import { importBuild } from './builds.ts'
+import { EXCLUSIONS } from './exclusions.ts'
+import { generateFaultProgram } from './faults/generate.ts'
+import { FaultSweep } from './faults/sweep.ts'
+import { generateProgram } from './generate.ts'
+import { countSeeds, describeRegression, type Regression, Sweep } from './sweep.ts'
 
 const DETAILS_MAX = 10
 

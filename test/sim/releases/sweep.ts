@@ -1,10 +1,10 @@
 /** Runs seeds on the release and on the candidate, applies the exclusions, and adds up the results. */
-import type { Build } from './builds.js'
-import { compareRuns } from './compare.js'
-import { EXCLUSIONS } from './exclusions.js'
-import { featuresOf } from './features.js'
-import { generateProgram } from './generate.js'
-import { runProgram } from './run.js'
+import type { Build } from './builds.ts'
+import { compareRuns } from './compare.ts'
+import { EXCLUSIONS } from './exclusions.ts'
+import { featuresOf } from './features.ts'
+import { generateProgram } from './generate.ts'
+import { runProgram } from './run.ts'
 
 /** The findings of one kind in one activity. */
 export interface Regression {

@@ -3,9 +3,9 @@
  * running members dead.
  */
 import { expect, it } from 'vitest'
-import { Cluster } from '../../../harness/sim/cluster.js'
-import { membershipOptions } from '../../../src/swim/options.js'
-import { seeds } from '../../support/suite-size.js'
+import { Cluster } from '../../../harness/sim/cluster.ts'
+import { membershipOptions } from '../../../src/swim/options.ts'
+import { seeds } from '../../support/suite-size.ts'
 
 const NODES = 20
 const { tuning = {} } = membershipOptions({ local: { host: '127.0.0.1:11000' }, interval: 100 })

@@ -1,6 +1,6 @@
 /** Checks what `docs/dependencies.md` says about swim-js, and runs the failure scenarios on `shoal/swim` too. */
 import { describe, expect, it } from 'vitest'
-import { hostOf, type SwimProcess, SwimWorld } from '../../support/add-ons/swim-world.js'
+import { hostOf, type SwimProcess, SwimWorld } from '../../support/add-ons/swim-world.ts'
 
 /** The message types of swim-js. */
 const PING = 10

@@ -3,10 +3,10 @@
  * step. The comparison omits only differences that the migration guide lists. `swim-js-differences.test.ts` shows each.
  */
 import { expect, it } from 'vitest'
-import { randomInt, seededRandom, shuffle } from '../../../src/base/random.js'
-import type { SwimMember } from '../../../src/swim/member-data.js'
-import { hostOf, type Library, type Outcome, type SwimProcess, SwimWorld } from '../../support/add-ons/swim-world.js'
-import { longerForRelease, seeds } from '../../support/suite-size.js'
+import { randomInt, seededRandom, shuffle } from '../../../src/base/random.ts'
+import type { SwimMember } from '../../../src/swim/member-data.ts'
+import { hostOf, type Library, type Outcome, type SwimProcess, SwimWorld } from '../../support/add-ons/swim-world.ts'
+import { longerForRelease, seeds } from '../../support/suite-size.ts'
 
 type Step = { readonly node: number } & (
   | { readonly do: 'create' | 'updateMeta'; readonly meta: unknown }

@@ -1,8 +1,8 @@
 /** The share of calls that a weighted instance gets, in virtual time. */
 import { afterEach, describe, expect, test } from 'vitest'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, method, type Registration, type ShoalNode, type StubOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, method, type Registration, type ShoalNode, type StubOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const Work = defineService('work', { version: '1.0.0' }, { run: method<[], null>({ http: 'GET /work' }) })
 /** With this many calls, 2 percentage points are more than three standard deviations of a fair random choice. */

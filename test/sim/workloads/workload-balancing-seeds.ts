@@ -8,10 +8,10 @@
  * with other random numbers in the nodes, and prints whether it is also worse in the total of those runs.
  */
 import { parseArgs } from 'node:util'
-import { type FleetWorkload, generateFleetWorkload } from './workload-fleet-plan.js'
-import { describeWorkload, timeline } from './workload-report.js'
-import { type Outcome, runWorkload } from './workload-run.js'
-import { type BalancingTally, exceedsByOnePoint, tallyBalancing } from './workload-verdict.js'
+import { type FleetWorkload, generateFleetWorkload } from './workload-fleet-plan.ts'
+import { describeWorkload, timeline } from './workload-report.ts'
+import { type Outcome, runWorkload } from './workload-run.ts'
+import { type BalancingTally, exceedsByOnePoint, tallyBalancing } from './workload-verdict.ts'
 
 Error.stackTraceLimit = 0 // stack traces of timeout errors would only slow the simulation down
 const { values, positionals } = parseArgs({

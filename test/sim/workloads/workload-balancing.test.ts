@@ -1,9 +1,9 @@
 /** A few generated fleets, and checks of the comparison itself. `npm run sim -- balancing` runs any range of seeds. */
 import { describe, expect, it } from 'vitest'
-import { type Failure, type Fleet, type FleetWorkload, generateFleetWorkload } from './workload-fleet-plan.js'
-import { describeWorkload } from './workload-report.js'
-import { type Policy, runWorkload } from './workload-run.js'
-import { exceedsByOnePoint, tallyBalancing } from './workload-verdict.js'
+import { type Failure, type Fleet, type FleetWorkload, generateFleetWorkload } from './workload-fleet-plan.ts'
+import { describeWorkload } from './workload-report.ts'
+import { type Policy, runWorkload } from './workload-run.ts'
+import { exceedsByOnePoint, tallyBalancing } from './workload-verdict.ts'
 
 const LEAST_PENDING: Policy = { call: { policy: 'least-pending' } }
 const ROUND_ROBIN: Policy = { call: { policy: 'round-robin' } }

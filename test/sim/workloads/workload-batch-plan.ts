@@ -1,6 +1,6 @@
 /** Generates a workload with low-priority batches from a seed. The description is plain data. */
-import { seededRandom } from '../../../src/base/random.js'
-import { between, pick, type Workload } from './workload-plan.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { between, pick, type Workload } from './workload-plan.ts'
 
 export interface Batch {
   /** `query` is the method of the normal calls. All methods share the pool, unless `usesPool` is false. */

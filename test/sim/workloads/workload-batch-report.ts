@@ -9,9 +9,9 @@
  * quick batch. A batch that does not use the pool can time out beside a long batch that does.
  */
 
-import { quantile } from '../quantile.js'
-import { type BatchWorkload, generateBatchWorkload } from './workload-batch-plan.js'
-import { type BatchResults, QUICK_MS_MAX, type Result, runBatchWorkload } from './workload-batch-run.js'
+import { quantile } from '../quantile.ts'
+import { type BatchWorkload, generateBatchWorkload } from './workload-batch-plan.ts'
+import { type BatchResults, QUICK_MS_MAX, type Result, runBatchWorkload } from './workload-batch-run.ts'
 
 const SLOWDOWN_MAX = 1.5
 const GROUPS = ['quick batches', 'slow batches', 'batches without a pool', 'idle service'] as const

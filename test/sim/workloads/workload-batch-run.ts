@@ -1,8 +1,8 @@
 /** Runs a workload with low-priority batches on real nodes in virtual time. */
-import { seededRandom } from '../../../src/base/random.js'
-import { createTestNetwork, type ShoalNode, type TestNetwork } from '../../../src/testing/index.js'
-import type { Batch, BatchWorkload } from './workload-batch-plan.js'
-import { DISTRIBUTIONS, describeFailure, type Outcome, Pool } from './workload-run.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { createTestNetwork, type ShoalNode, type TestNetwork } from '../../../src/testing/index.ts'
+import type { Batch, BatchWorkload } from './workload-batch-plan.ts'
+import { DISTRIBUTIONS, describeFailure, type Outcome, Pool } from './workload-run.ts'
 
 type Caller = Pick<ShoalNode, 'stub'>
 type Method = (...args: unknown[]) => Promise<void>

@@ -2,8 +2,8 @@
  * Generates workloads whose instances differ in location, health and speed. Each takes the application and the traffic
  * of the plain workload with the same seed, and draws everything else from a second random stream.
  */
-import { type Random, seededRandom, shuffle } from '../../../src/base/random.js'
-import { between, estimateRequests, generateWorkload, pick, type Workload } from './workload-plan.js'
+import { type Random, seededRandom, shuffle } from '../../../src/base/random.ts'
+import { between, estimateRequests, generateWorkload, pick, type Workload } from './workload-plan.ts'
 
 /** The number of requests in a run, which decides its CPU time. */
 const REQUESTS = 600

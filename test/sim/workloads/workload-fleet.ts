@@ -1,8 +1,8 @@
 /** Starts the nodes of a workload that has a fleet, and makes its instances fail as planned. */
-import { currentCall, RpcError } from '../../../src/index.js'
-import type { ShoalNode, TestNetwork, TestNodeOptions } from '../../../src/testing/index.js'
-import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
-import type { Failure, FleetWorkload } from './workload-fleet-plan.js'
+import { currentCall, RpcError } from '../../../src/index.ts'
+import type { ShoalNode, TestNetwork, TestNodeOptions } from '../../../src/testing/index.ts'
+import { SimulatedLinks } from '../../../src/testing/simulated-links.ts'
+import type { Failure, FleetWorkload } from './workload-fleet-plan.ts'
 
 /** The answer of an instance that did no work, and the error under which a run records that answer. */
 export const EMPTY = 'EMPTY'

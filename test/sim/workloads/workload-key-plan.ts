@@ -1,6 +1,6 @@
 /** Generates a workload with affinity keys from a seed. The description is plain data. */
-import { seededRandom } from '../../../src/base/random.js'
-import { between, pick, type Workload } from './workload-plan.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { between, pick, type Workload } from './workload-plan.ts'
 
 /** With `hot lock`, each key has a lock of its own. In the other kinds, all keys share one pool. */
 export const KEY_PATTERNS = ['hot lock', 'Zipf', 'uniform', 'one key', 'bursts'] as const

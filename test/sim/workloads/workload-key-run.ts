@@ -1,8 +1,8 @@
 /** Runs a workload with affinity keys on one instance, with real nodes in virtual time. No handler is CPU-bound. */
-import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
-import type { createTestNetwork, ShoalNode, TestNetwork } from '../../../src/testing/index.js'
-import type { KeyWorkload } from './workload-key-plan.js'
-import { DISTRIBUTIONS, describeFailure, Pool } from './workload-run.js'
+import { type Random, randomInt, seededRandom } from '../../../src/base/random.ts'
+import type { createTestNetwork, ShoalNode, TestNetwork } from '../../../src/testing/index.ts'
+import type { KeyWorkload } from './workload-key-plan.ts'
+import { DISTRIBUTIONS, describeFailure, Pool } from './workload-run.ts'
 
 export const HOT_KEY = 'hot'
 const DURATION_MS = 30_000

@@ -3,9 +3,9 @@
  * `npm run sim -- hot-keys 1 300`. It prints the harmed workloads and the totals, and exits with 1 if it misses a target.
  */
 import { isDeepStrictEqual, parseArgs } from 'node:util'
-import { importBuild } from '../releases/builds.js'
-import { generateKeyWorkload, KEY_PATTERNS } from './workload-key-plan.js'
-import { HOT_KEY, type KeyResult, runKeyWorkload } from './workload-key-run.js'
+import { importBuild } from '../releases/builds.ts'
+import { generateKeyWorkload, KEY_PATTERNS } from './workload-key-plan.ts'
+import { HOT_KEY, type KeyResult, runKeyWorkload } from './workload-key-run.ts'
 
 const BASELINE = '1.5.0'
 const IDLE_FAILURE_SHARE_MAX = 0.01

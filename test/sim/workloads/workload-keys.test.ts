@@ -1,8 +1,8 @@
 /** A few workloads with affinity keys. `npm run sim -- hot-keys` compares any range of seeds with a release. */
 import { expect, it } from 'vitest'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { generateKeyWorkload, type KeyWorkload } from './workload-key-plan.js'
-import { HOT_KEY, type KeyResult, runKeyWorkload } from './workload-key-run.js'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { generateKeyWorkload, type KeyWorkload } from './workload-key-plan.ts'
+import { HOT_KEY, type KeyResult, runKeyWorkload } from './workload-key-run.ts'
 
 const OVERLOAD: KeyWorkload = {
   ...generateKeyWorkload(1),

@@ -2,8 +2,8 @@
  * Generates the description of a workload from a seed: an application, its traffic, and one or two disturbances. The
  * description is plain data. It knows nothing about load shedding, and all its times are in proportion to the timeout.
  */
-import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
-import type { Fleet } from './workload-fleet-plan.js'
+import { type Random, randomInt, seededRandom } from '../../../src/base/random.ts'
+import type { Fleet } from './workload-fleet-plan.ts'
 
 /** The timeout of a call that sets none. */
 const DEFAULT_TIMEOUT_MS = 15_000

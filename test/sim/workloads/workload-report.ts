@@ -1,8 +1,8 @@
 /** Formats workloads and their outcomes for people. */
-import type { Failure, Fleet } from './workload-fleet-plan.js'
-import { capacityPerMs, type Disturbance, durationMs, factorAt, type Workload } from './workload-plan.js'
-import type { Outcome } from './workload-run.js'
-import type { Tally } from './workload-verdict.js'
+import type { Failure, Fleet } from './workload-fleet-plan.ts'
+import { capacityPerMs, type Disturbance, durationMs, factorAt, type Workload } from './workload-plan.ts'
+import type { Outcome } from './workload-run.ts'
+import type { Tally } from './workload-verdict.ts'
 
 const short = (value: number): number => Number(value.toPrecision(3))
 const seconds = (ms: number): string => `${short(ms / 1_000)} s`

@@ -3,17 +3,17 @@
  * function of the seed and of the request that uses it. Two runs of a workload therefore see the same arrivals and the
  * same latency draws, whatever the nodes do.
  */
-import { seededRandom } from '../../../src/base/random.js'
-import { currentCall, isRpcError } from '../../../src/index.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { currentCall, isRpcError } from '../../../src/index.ts'
 import {
   createTestNetwork,
   type ShoalNode,
   type TestNetwork,
   type TestNodeOptions,
-} from '../../../src/testing/index.js'
-import { EMPTY, RunningFleet } from './workload-fleet.js'
-import type { Fleet } from './workload-fleet-plan.js'
-import { capacityPerMs, durationMs, factorAt, idleResponseMs, type Workload } from './workload-plan.js'
+} from '../../../src/testing/index.ts'
+import { EMPTY, RunningFleet } from './workload-fleet.ts'
+import type { Fleet } from './workload-fleet-plan.ts'
+import { capacityPerMs, durationMs, factorAt, idleResponseMs, type Workload } from './workload-plan.ts'
 
 type CallOptions = NonNullable<Parameters<ShoalNode['remote']>[3]>
 

@@ -13,12 +13,12 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { quantile } from '../quantile.js'
-import { judgeBatches } from './workload-batch-report.js'
-import { generateVariedWorkload, generateWorkload } from './workload-plan.js'
-import { countEach, describeTally, describeWorkload, dimensionsOf, timeline } from './workload-report.js'
-import { runWorkload } from './workload-run.js'
-import { judge, type Tally, tally, type Verdict } from './workload-verdict.js'
+import { quantile } from '../quantile.ts'
+import { judgeBatches } from './workload-batch-report.ts'
+import { generateVariedWorkload, generateWorkload } from './workload-plan.ts'
+import { countEach, describeTally, describeWorkload, dimensionsOf, timeline } from './workload-report.ts'
+import { runWorkload } from './workload-run.ts'
+import { judge, type Tally, tally, type Verdict } from './workload-verdict.ts'
 
 Error.stackTraceLimit = 0 // stack traces of timeout errors would only slow the simulation down
 const { values, positionals } = parseArgs({

@@ -1,10 +1,10 @@
 /** A few generated workloads. `npm run sim -- shedding` runs any range of seeds, and prints a timeline for one seed. */
 import { expect, it } from 'vitest'
-import { cases, itInFullSuite } from '../../support/suite-size.js'
-import { generateWorkload } from './workload-plan.js'
-import { describeTally, describeWorkload } from './workload-report.js'
-import { runWorkload } from './workload-run.js'
-import { judge, tally } from './workload-verdict.js'
+import { cases, itInFullSuite } from '../../support/suite-size.ts'
+import { generateWorkload } from './workload-plan.ts'
+import { describeTally, describeWorkload } from './workload-report.ts'
+import { runWorkload } from './workload-run.ts'
+import { judge, tally } from './workload-verdict.ts'
 
 it.each(
   cases<[string, number, string[]]>(

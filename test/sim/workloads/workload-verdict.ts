@@ -1,9 +1,9 @@
 /** Decides from the outcomes of two runs of a workload whether a policy did harm, compared with a baseline policy. */
 
-import { quantile } from '../quantile.js'
-import { EMPTY } from './workload-fleet.js'
-import { disturbedUntilMs, type Workload } from './workload-plan.js'
-import type { Outcome } from './workload-run.js'
+import { quantile } from '../quantile.ts'
+import { EMPTY } from './workload-fleet.ts'
+import { disturbedUntilMs, type Workload } from './workload-plan.ts'
+import type { Outcome } from './workload-run.ts'
 
 /** A system should have recovered this many timeouts after the last disturbance. */
 const RECOVERY_TIMEOUTS = 10

@@ -1,9 +1,9 @@
 /** The comparison of two policies is only worth something if its runs are comparable and its verdict can fail. */
 import { describe, expect, it } from 'vitest'
-import { disturbedUntilMs, generateVariedWorkload, type Workload } from './workload-plan.js'
-import { dimensionsOf } from './workload-report.js'
-import { type Outcome, runWorkload } from './workload-run.js'
-import { judge, type Tally, tally } from './workload-verdict.js'
+import { disturbedUntilMs, generateVariedWorkload, type Workload } from './workload-plan.ts'
+import { dimensionsOf } from './workload-report.ts'
+import { type Outcome, runWorkload } from './workload-run.ts'
+import { judge, type Tally, tally } from './workload-verdict.ts'
 
 const counts = (answered: number, failed: number, failedLate = 0, refusedLate = failedLate): Tally => ({
   answered,

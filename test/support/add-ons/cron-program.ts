@@ -4,11 +4,11 @@
  */
 import { appendFileSync } from 'node:fs'
 import cron from 'node-cron'
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { createNode } from '../../../src/index.js'
-import { cronCoordinator } from '../../../src/once/index.js'
-import { ONCE_SERVICE } from '../../../src/once/lease.js'
-import { until } from '../until.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { createNode } from '../../../src/index.ts'
+import { cronCoordinator } from '../../../src/once/index.ts'
+import { ONCE_SERVICE } from '../../../src/once/lease.ts'
+import { until } from '../until.ts'
 
 export interface CronRequests {
   identity(): { address: string; bootId: string }

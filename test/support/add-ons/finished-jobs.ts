@@ -1,6 +1,6 @@
 /** Fills the lease table of a node much faster than running that many jobs would. */
-import type { ShoalNode } from '../../../src/index.js'
-import { type Lease, ONCE_SERVICE } from '../../../src/once/lease.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { type Lease, ONCE_SERVICE } from '../../../src/once/lease.ts'
 
 /** This many leases make a table evict at least 250 older leases, which expire earlier. */
 export const FLOOD_SIZE = 10_250

@@ -1,7 +1,7 @@
 /** A test network whose nodes share a `memoryStore`, for the tests of the option `store` of `shoal/keyed`. */
 import { onTestFinished } from 'vitest'
-import { type Contract, defineService, type ShoalError, type ShoalNode } from '../../../src/index.js'
-import type { AlarmHandler } from '../../../src/keyed/alarms/alarms.js'
+import { type Contract, defineService, type ShoalError, type ShoalNode } from '../../../src/index.ts'
+import type { AlarmHandler } from '../../../src/keyed/alarms/alarms.ts'
 import {
   type KeyedStore,
   type KeyedStoreOptions,
@@ -10,8 +10,8 @@ import {
   memoryStore,
   type SavedRow,
   withAlarms,
-} from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+} from '../../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 export interface Lot {
   readonly price?: unknown

@@ -4,7 +4,7 @@ import type { AddressInfo, Server } from 'node:net'
 import { Controller, type INestMicroservice, Module, type Type } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { type ClientProxy, ClientProxyFactory, Ctx, MessagePattern, Payload, Transport } from '@nestjs/microservices'
-import { ShoalClient, type ShoalClientOptions, type ShoalContext } from '../../../src/nestjs/index.js'
+import { ShoalClient, type ShoalClientOptions, type ShoalContext } from '../../../src/nestjs/index.ts'
 
 type Handler = (data: never, context: ShoalContext) => unknown
 

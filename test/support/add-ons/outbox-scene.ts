@@ -10,7 +10,7 @@ import {
   type ShoalError,
   type ShoalNode,
   type SubscribeOptions,
-} from '../../../src/index.js'
+} from '../../../src/index.ts'
 import {
   type KeyedStore,
   type KeyedStoreOptions,
@@ -18,8 +18,8 @@ import {
   keyedState,
   memoryStore,
   type SavedRow,
-} from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+} from '../../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
 
 const contract = defineService(
   'orders',

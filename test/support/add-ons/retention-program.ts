@@ -5,9 +5,9 @@
 import { createRequire } from 'node:module'
 import { setImmediate } from 'node:timers/promises'
 import { GCProfiler, type HeapSpaceStatistics } from 'node:v8'
-import { createNode } from '../../../src/index.js'
-import { runOnce } from '../../../src/once/index.js'
-import { createAdapter } from '../../../src/socket-io/index.js'
+import { createNode } from '../../../src/index.ts'
+import { runOnce } from '../../../src/once/index.ts'
+import { createAdapter } from '../../../src/socket-io/index.ts'
 
 const COUNT = 1_500
 const IN_FLIGHT = 12

@@ -7,8 +7,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
-import { closeOnSignal, createNode } from '../../../src/index.js'
-import { createAdapter } from '../../../src/socket-io/index.js'
+import { closeOnSignal, createNode } from '../../../src/index.ts'
+import { createAdapter } from '../../../src/socket-io/index.ts'
 
 // Loaded at run time: a bundle would break their `require` of Node's modules.
 const require = createRequire(import.meta.url)

@@ -5,8 +5,8 @@ import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { Server, type ServerOptions } from 'socket.io'
 import { type Socket as Client, io as connect, type ManagerOptions, type SocketOptions } from 'socket.io-client'
-import type { ShoalNode } from '../../../src/index.js'
-import { type AdapterOptions, createAdapter } from '../../../src/socket-io/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { type AdapterOptions, createAdapter } from '../../../src/socket-io/index.ts'
 
 export interface Release {
   readonly Server: typeof Server

@@ -1,7 +1,7 @@
 /** Reaches the connection of a built-in store, for tests that use the store without a node. */
 import { onTestFinished } from 'vitest'
-import type { KeyedStore } from '../../../src/keyed/index.js'
-import { BACKEND, type Backend } from '../../../src/keyed/stores/backend.js'
+import type { KeyedStore } from '../../../src/keyed/index.ts'
+import { BACKEND, type Backend } from '../../../src/keyed/stores/backend.ts'
 
 export function backendOf(store: KeyedStore): Required<Backend> {
   return Object(store)[BACKEND].backend

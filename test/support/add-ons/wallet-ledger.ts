@@ -4,7 +4,7 @@
  */
 import { DatabaseSync } from 'node:sqlite'
 import { isDeepStrictEqual } from 'node:util'
-import { type Random, randomInt } from '../../../src/base/random.js'
+import { type Random, randomInt } from '../../../src/base/random.ts'
 
 export const GROUPS = ['credits', 'mailer'] as const
 export type Group = (typeof GROUPS)[number]

@@ -1,7 +1,7 @@
 /** A test network whose nodes keep wallets in one store, for the tests of `updateOnce` and of the stored format. */
 import { onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { type Contract, defineService, event, method, type ShoalError, type ShoalNode } from '../../../src/index.js'
+import { type Contract, defineService, event, method, type ShoalError, type ShoalNode } from '../../../src/index.ts'
 import {
   type KeyedStore,
   type KeyedStoreOptions,
@@ -9,8 +9,8 @@ import {
   keyedState,
   memoryStore,
   type SavedRow,
-} from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+} from '../../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 export interface Wallet {
   readonly balance: number

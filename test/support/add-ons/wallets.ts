@@ -6,9 +6,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
-import type * as main from '../../../src/index.js'
-import type * as keyed from '../../../src/keyed/index.js'
-import { type Delivery, GROUPS, type Group, OPENING_BALANCE, type Outcome, type Transfer } from './wallet-ledger.js'
+import type * as main from '../../../src/index.ts'
+import type * as keyed from '../../../src/keyed/index.ts'
+import { type Delivery, GROUPS, type Group, OPENING_BALANCE, type Outcome, type Transfer } from './wallet-ledger.ts'
 
 type Shoal = Pick<typeof main, 'defineService' | 'event' | 'isRpcError' | 'method'> & Pick<typeof keyed, 'keyedState'>
 

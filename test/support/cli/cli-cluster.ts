@@ -1,11 +1,11 @@
 /** A cluster of nodes on loopback, with a helper that runs CLI commands against it in this process as an operator. */
 
-import type { CliError } from '../../../src/cli/cli-error.js'
-import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import type { Environment } from '../../../src/node/options/environment.js'
-import { until } from '../until.js'
-import { type RecordingScreen, recordingScreen } from './recording-screen.js'
-import { OPERATOR_TOKEN, runCli } from './run-cli.js'
+import type { CliError } from '../../../src/cli/cli-error.ts'
+import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import type { Environment } from '../../../src/node/options/environment.ts'
+import { until } from '../until.ts'
+import { type RecordingScreen, recordingScreen } from './recording-screen.ts'
+import { OPERATOR_TOKEN, runCli } from './run-cli.ts'
 
 export interface Outcome {
   readonly code: number

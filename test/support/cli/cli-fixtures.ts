@@ -1,14 +1,14 @@
 /** Fixtures of members, stats and instances, for testing the output of `members`, `top` and `ui`. */
 
-import { type ClusterState, viewOf } from '../../../src/cli/commands/ui.js'
-import { LostInstances } from '../../../src/cli/lost-instances.js'
-import type { NodeRow } from '../../../src/cli/stats-board.js'
-import type { PageView } from '../../../src/cli/ui/page-view.js'
-import { RecentProblems } from '../../../src/cli/ui/recent-problems.js'
-import type { Member } from '../../../src/index.js'
-import type { NodeReport } from '../../../src/node/diagnostics/report.js'
-import type { NodeStats } from '../../../src/node/diagnostics/stats-service.js'
-import type { Instance } from '../../../src/registry/index.js'
+import { type ClusterState, viewOf } from '../../../src/cli/commands/ui.ts'
+import { LostInstances } from '../../../src/cli/lost-instances.ts'
+import type { NodeRow } from '../../../src/cli/stats-board.ts'
+import type { PageView } from '../../../src/cli/ui/page-view.ts'
+import { RecentProblems } from '../../../src/cli/ui/recent-problems.ts'
+import type { Member } from '../../../src/index.ts'
+import type { NodeReport } from '../../../src/node/diagnostics/report.ts'
+import type { NodeStats } from '../../../src/node/diagnostics/stats-service.ts'
+import type { Instance } from '../../../src/registry/index.ts'
 
 export const STATS: NodeStats = {
   version: '2.0.0',

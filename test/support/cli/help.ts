@@ -1,6 +1,6 @@
 /** Reads the commands and options of the CLI from its help. */
-import { runCommand } from '../../../src/cli/command-line.js'
-import { recordingScreen } from './recording-screen.js'
+import { runCommand } from '../../../src/cli/command-line.ts'
+import { recordingScreen } from './recording-screen.ts'
 
 /** The output of `shoal [command] --help`. */
 export async function helpOf(...command: string[]): Promise<string> {

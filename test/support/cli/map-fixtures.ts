@@ -1,5 +1,5 @@
 /** Builds service maps of fictitious clusters for the tests of the page. */
-import type { MapEdge, MapVertex, ServiceMapView, TrafficStats } from '../../../src/cli/service-map/service-map-view.js'
+import type { MapEdge, MapVertex, ServiceMapView, TrafficStats } from '../../../src/cli/service-map/service-map-view.ts'
 
 export function trafficOf(perSecond: number, ms: number, failedPercent = 0): TrafficStats {
   return { perSecond, failedPercent, refusedPercent: 0, meanMs: ms, p50Ms: ms, p99Ms: 2 * ms, ownMs: ms }

@@ -3,14 +3,14 @@
  * board that `ui` and `top` use.
  */
 import { onTestFinished, vi } from 'vitest'
-import { systemClock } from '../../../src/base/clock.js'
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { serviceMapOf } from '../../../src/cli/service-map/service-map.js'
-import type { ServiceMapView } from '../../../src/cli/service-map/service-map-view.js'
-import { StatsBoard } from '../../../src/cli/stats-board.js'
-import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { currentCall, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { systemClock } from '../../../src/base/clock.ts'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { serviceMapOf } from '../../../src/cli/service-map/service-map.ts'
+import type { ServiceMapView } from '../../../src/cli/service-map/service-map-view.ts'
+import { StatsBoard } from '../../../src/cli/stats-board.ts'
+import type { ClusterClient } from '../../../src/client/cluster-client.ts'
+import { currentCall, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 export const FAULTS = [
   'none',

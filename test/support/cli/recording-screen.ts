@@ -1,5 +1,5 @@
 /** A `Screen` that records the output of a command that runs inside a test. */
-import type { Screen } from '../../../src/cli/screen.js'
+import type { Screen } from '../../../src/cli/screen.ts'
 
 export interface RecordingScreen extends Screen {
   readonly printed: readonly string[]

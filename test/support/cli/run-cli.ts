@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { onTestFinished, vi } from 'vitest'
-import { runCommand } from '../../../src/cli/command-line.js'
+import { runCommand } from '../../../src/cli/command-line.ts'
 
 /** The token with which tests run the commands that change nodes. */
 export const OPERATOR_TOKEN = 'operator-token-0123456789'

@@ -1,8 +1,8 @@
 /** Runs `shoal doctor` in this process, against the cluster 'shop'. */
 import { expect } from 'vitest'
-import type { Finding } from '../../../src/cli/doctor/finding.js'
-import { recordingScreen } from './recording-screen.js'
-import { runCli } from './run-cli.js'
+import type { Finding } from '../../../src/cli/doctor/finding.ts'
+import { recordingScreen } from './recording-screen.ts'
+import { runCli } from './run-cli.ts'
 
 /**
  * Returns the findings of one run. Event loop findings are dropped except for the node 'busy', because other nodes may

@@ -1,7 +1,7 @@
 /** Feeds the page of `shoal ui` as the command does. Without regular views, a notice would cover the page in a slow test. */
 import { onTestFinished } from 'vitest'
-import type { PageServer } from '../../../src/cli/ui/page-server.js'
-import type { PageView } from '../../../src/cli/ui/page-view.js'
+import type { PageServer } from '../../../src/cli/ui/page-server.ts'
+import type { PageView } from '../../../src/cli/ui/page-view.ts'
 
 let timer: NodeJS.Timeout | undefined
 

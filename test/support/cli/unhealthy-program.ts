@@ -3,8 +3,8 @@
  * the problem, and a seed.
  */
 import { closeSync, openSync } from 'node:fs'
-import { createNode } from '../../../src/index.js'
-import { memoryUsage } from '../../../src/node/diagnostics/process-usage.js'
+import { createNode } from '../../../src/index.ts'
+import { memoryUsage } from '../../../src/node/diagnostics/process-usage.ts'
 
 const [name = '', seed = ''] = process.argv.slice(2)
 const node = await createNode({ cluster: 'shop', name, bind: '127.0.0.1:0', seeds: [seed] })

@@ -1,5 +1,5 @@
 /** The TypeScript of a Markdown page: each fenced block by itself, with where it stands and how it is marked. */
-import { projectFiles } from '../project-files.js'
+import { projectFiles } from '../project-files.ts'
 
 /** The README and the pages of the manual, as paths from the root of the repository. */
 export function manualPages(): string[] {

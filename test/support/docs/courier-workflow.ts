@@ -1,8 +1,8 @@
 /** Runs the manual's workflow for two orders that compete for two couriers, with a fault at one step. Virtual time. */
-import { defineService, method, type ShoalNode } from '../../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore, withAlarms } from '../../../src/keyed/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { recipeText, runCode } from './recipe.js'
+import { defineService, method, type ShoalNode } from '../../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore, withAlarms } from '../../../src/keyed/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { recipeText, runCode } from './recipe.ts'
 
 export const WORKFLOW: string = recipeText('keyed-recipes', 'type Order = ')
 

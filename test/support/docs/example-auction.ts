@@ -2,9 +2,9 @@
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import type { Bid, LotView } from '../../../examples/auction/contract.js'
-import { freePort } from '../network/free-ports.js'
-import { until } from '../until.js'
+import type { Bid, LotView } from '../../../examples/auction/contract.ts'
+import { freePort } from '../network/free-ports.ts'
+import { until } from '../until.ts'
 
 /** A node that reads either `SHOAL_*` variable fails to start. */
 const EXPORTED = { SHOAL_RPC_BIND: '127.0.0.1:invalid', SHOAL_KEYS: 'invalid', NODE_ENV: 'production' }

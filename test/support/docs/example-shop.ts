@@ -9,7 +9,7 @@ import { appendFile, cp, mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { until } from '../until.js'
+import { until } from '../until.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const EXAMPLE = join(ROOT, 'examples/shop')

@@ -1,8 +1,8 @@
 /** A service with keyed state whose instances are replaced by deploys, for the tests of the manual's recipes. */
 import { onTestFinished } from 'vitest'
-import { type Contract, defineService, type Method, method, type ShoalNode } from '../../../src/index.js'
-import { type KeyedStore, memoryStore } from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { type Contract, defineService, type Method, method, type ShoalNode } from '../../../src/index.ts'
+import { type KeyedStore, memoryStore } from '../../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 export const Service: Contract<{ change: Method<[key: string, value: number], unknown> }> = defineService(
   'service',

@@ -1,7 +1,7 @@
 /** Reads the transactional outbox from its guide, so that tests run the same code as readers do. */
 import { readFileSync } from 'node:fs'
 import ts from 'typescript'
-import { SqliteDatabase } from './sqlite.js'
+import { SqliteDatabase } from './sqlite.ts'
 
 const guide = readFileSync(new URL('../../../docs/guide/outbox.md', import.meta.url), 'utf8')
 

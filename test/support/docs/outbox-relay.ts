@@ -1,8 +1,8 @@
 /** Evaluates the relay of `outbox-recipe.ts`. It is a separate file so that bundled programs do not include the compiler. */
 import { z } from 'zod'
-import { defineService, event, type ShoalNode } from '../../../src/index.js'
-import * as once from '../../../src/once/index.js'
-import type { SqliteDatabase } from './sqlite.js'
+import { defineService, event, type ShoalNode } from '../../../src/index.ts'
+import * as once from '../../../src/once/index.ts'
+import type { SqliteDatabase } from './sqlite.ts'
 
 export type StartRelay = (node: ShoalNode, db: Pick<SqliteDatabase, 'query'>) => Promise<once.Worker>
 

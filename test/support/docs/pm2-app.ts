@@ -4,11 +4,11 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { freePortRange } from '../network/free-ports.js'
-import { BuiltPackage } from '../package/built-package.js'
-import { PM2_PROGRAM, pm2Advice, pm2Environment, pm2In } from './pm2.js'
-import { recipeText } from './recipe.js'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { freePortRange } from '../network/free-ports.ts'
+import { BuiltPackage } from '../package/built-package.ts'
+import { PM2_PROGRAM, pm2Advice, pm2Environment, pm2In } from './pm2.ts'
+import { recipeText } from './recipe.ts'
 
 export interface Release {
   /** Code that runs between `createNode` and `provide`. */

@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { onTestFinished } from 'vitest'
-import { temporaryFolder } from '../temporary-file.js'
-import { until } from '../until.js'
+import { temporaryFolder } from '../temporary-file.ts'
+import { until } from '../until.ts'
 
 /** Debian keeps the programs of the server off PATH, in one folder for each version. */
 const VERSIONS = '/usr/lib/postgresql'

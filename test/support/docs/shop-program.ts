@@ -1,10 +1,10 @@
 /** One process of the shop in `deploy-shop.full.test.ts`: the outbox relay, a mailer or the cron job. */
 import cron from 'node-cron'
-import { sendEvent, serveRequests } from '../../../harness/serve-requests.js'
-import { closeOnSignal, createNode, type ShoalNode } from '../../../src/index.js'
-import { cronCoordinator } from '../../../src/once/index.js'
-import { loadRelay } from './outbox-relay.js'
-import { SqliteDatabase } from './sqlite.js'
+import { sendEvent, serveRequests } from '../../../harness/serve-requests.ts'
+import { closeOnSignal, createNode, type ShoalNode } from '../../../src/index.ts'
+import { cronCoordinator } from '../../../src/once/index.ts'
+import { loadRelay } from './outbox-relay.ts'
+import { SqliteDatabase } from './sqlite.ts'
 
 export type Role = 'outbox' | 'mailer' | 'cron'
 

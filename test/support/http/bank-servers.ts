@@ -9,8 +9,8 @@ import { Hono } from 'hono'
 import { cors as honoCors } from 'hono/cors'
 import { onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type Gateway, setResponse } from '../../../src/http/index.js'
-import { defineService, method, type ShoalNode } from '../../../src/index.js'
+import { createGateway, type Gateway, setResponse } from '../../../src/http/index.ts'
+import { defineService, method, type ShoalNode } from '../../../src/index.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 

@@ -1,9 +1,9 @@
 /** A process that provides one counter. Each version is a file in a folder that all providers share. */
 import { linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { closeOnSignal, createNode } from '../../../src/index.js'
-import { type KeyedStore, keyedState } from '../../../src/keyed/index.js'
-import { Counters } from './counter-service.js'
+import { closeOnSignal, createNode } from '../../../src/index.ts'
+import { type KeyedStore, keyedState } from '../../../src/keyed/index.ts'
+import { Counters } from './counter-service.ts'
 
 const [options = '{}', folder = ''] = process.argv.slice(2)
 process.on('disconnect', () => process.exit(0))

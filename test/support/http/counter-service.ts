@@ -1,6 +1,6 @@
 /** The contract of a keyed counter with a shared feed. */
 import { z } from 'zod'
-import { type Contract, defineService, type Method, method, type Stream, stream } from '../../../src/index.js'
+import { type Contract, defineService, type Method, method, type Stream, stream } from '../../../src/index.ts'
 
 export const Counters: Contract<{
   raiseTo: Method<[id: string, count: number], void>

@@ -1,7 +1,7 @@
 /** A service with a shared feed, whose calls a test drives by hand, and a reader for the responses. */
 import { PassThrough } from 'node:stream'
 import { z } from 'zod'
-import { type Contract, currentCall, defineService, type ShoalNode, stream } from '../../../src/index.js'
+import { type Contract, currentCall, defineService, type ShoalNode, stream } from '../../../src/index.ts'
 
 export const EVENTS = { accept: 'text/event-stream' }
 export const LINES = { accept: 'application/x-ndjson' }

@@ -1,8 +1,8 @@
 /** Builds request bodies byte by byte, and gateways in virtual time that receive them. */
 import { onTestFinished } from 'vitest'
-import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
-import { type Contract, defineService } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createGateway, type GatewayOptions } from '../../../src/http/index.ts'
+import { type Contract, defineService } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 type Definition = Contract['methods'][string]
 type Body = NonNullable<RequestInit['body']>

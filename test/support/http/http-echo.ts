@@ -1,7 +1,7 @@
 /** A gateway in virtual time whose handlers record the input that they receive. */
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, method, type StandardSchemaV1 } from '../../../src/index.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, method, type StandardSchemaV1 } from '../../../src/index.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
 
 export interface Parameter {
   readonly name: string

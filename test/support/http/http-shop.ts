@@ -13,7 +13,7 @@ import {
   type ServiceImpl,
   type Stream,
   stream,
-} from '../../../src/index.js'
+} from '../../../src/index.ts'
 
 export type Order = { id: number; item: string; count: number }
 type ById = { id: number }

@@ -3,7 +3,7 @@
  * an `RpcError`.
  */
 import assert from 'node:assert/strict'
-import type { Order } from './http-shop.js'
+import type { Order } from './http-shop.ts'
 
 type Search = { ids: number[]; paid?: boolean; price?: { max: number } }
 

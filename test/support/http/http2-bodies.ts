@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net'
 import { PassThrough, Readable } from 'node:stream'
 import Fastify from 'fastify'
 import { expect, onTestFinished } from 'vitest'
-import type { Gateway } from '../../../src/http/index.js'
-import { type FileCluster, rowsOf } from './observed-bodies.js'
+import type { Gateway } from '../../../src/http/index.ts'
+import { type FileCluster, rowsOf } from './observed-bodies.ts'
 
 const CHUNK = Buffer.alloc(50_000)
 const CHUNK_COUNT = 40

@@ -5,7 +5,7 @@ import { type Readable, Writable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
-import { checksumOf, type FileCluster, requestOf, rowsOf, SERVERS, type ServerName } from './observed-bodies.js'
+import { checksumOf, type FileCluster, requestOf, rowsOf, SERVERS, type ServerName } from './observed-bodies.ts'
 
 export const NODE_SERVERS: ServerName[] = ['node:http', 'Express', 'Fastify', 'Fastify with a replaced payload']
 const NOTE_FORMATS = ['JSON', 'URL-encoded', 'multipart fields']

@@ -4,8 +4,8 @@
  */
 import { request } from 'node:http'
 import { z } from 'zod'
-import type * as current from '../../../src/index.js'
-import { until } from '../until.js'
+import type * as current from '../../../src/index.ts'
+import { until } from '../until.ts'
 
 export type Library = Pick<typeof current, 'currentCall' | 'defineService' | 'method' | 'stream'>
 

@@ -10,10 +10,10 @@ import Fastify from 'fastify'
 import { Hono } from 'hono'
 import { afterAll, afterEach, beforeAll, expect } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type Gateway, type GatewayOptions } from '../../../src/http/index.js'
-import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { onFault, TestNodes } from '../nodes/test-nodes.js'
-import { json, WebServers } from './http-shop.js'
+import { createGateway, type Gateway, type GatewayOptions } from '../../../src/http/index.ts'
+import { defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { onFault, TestNodes } from '../nodes/test-nodes.ts'
+import { json, WebServers } from './http-shop.ts'
 
 const express = createRequire(import.meta.url)('express') // Express ships without types.
 const Files = defineService(

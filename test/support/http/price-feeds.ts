@@ -6,7 +6,7 @@ import { EventEmitter, once } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
+import { createGateway } from '../../../src/http/index.ts'
 import {
   type Contract,
   currentCall,
@@ -15,9 +15,9 @@ import {
   RpcError,
   type ShoalNode,
   stream,
-} from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { EVENTS } from './feed-source.js'
+} from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { EVENTS } from './feed-source.ts'
 
 const RECONNECT_MS = 1_000
 

@@ -1,10 +1,10 @@
 /** Test keys, and helpers that create and read encrypted gossip messages. */
 import { createCipheriv } from 'node:crypto'
-import { concatBytes, EMPTY_BYTES } from '../../../src/base/bytes.js'
-import { GossipCipher } from '../../../src/membership/net/cipher.js'
-import { Envelope } from '../../../src/membership/net/envelope.js'
-import { type GossipKey, Keyring } from '../../../src/membership/net/keyring.js'
-import type { StreamResult } from '../../../src/membership/wire/stream.js'
+import { concatBytes, EMPTY_BYTES } from '../../../src/base/bytes.ts'
+import { GossipCipher } from '../../../src/membership/net/cipher.ts'
+import { Envelope } from '../../../src/membership/net/envelope.ts'
+import { type GossipKey, Keyring } from '../../../src/membership/net/keyring.ts'
+import type { StreamResult } from '../../../src/membership/wire/stream.ts'
 
 export const KEY_A: Uint8Array = Uint8Array.from({ length: 16 }, (_, i) => i)
 export const KEY_B: Uint8Array = Uint8Array.from({ length: 24 }, (_, i) => i)

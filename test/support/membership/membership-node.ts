@@ -1,8 +1,8 @@
 /** Starts `Membership` instances on loopback and lets tests wait for their events. `closeAll` closes all of them. */
 
-import type { MemberEvent, Notice, SwimConfig } from '../../../src/membership/index.js'
-import { Membership } from '../../../src/membership/membership.js'
-import type { MembershipOptions } from '../../../src/membership/options.js'
+import type { MemberEvent, Notice, SwimConfig } from '../../../src/membership/index.ts'
+import { Membership } from '../../../src/membership/membership.ts'
+import type { MembershipOptions } from '../../../src/membership/options.ts'
 
 /** Timing that is ten times faster than the LAN profile, so that a crash is detected within about two seconds. */
 export const FAST: Partial<SwimConfig> = {

@@ -2,8 +2,8 @@
  * A child process that runs a `Membership`. It joins the seed in its arguments, blocks its event loop on command, and
  * reports what it has observed. After the `close` command it must exit by itself.
  */
-import { Membership } from '../../../src/membership/membership.js'
-import { FAST } from './membership-node.js'
+import { Membership } from '../../../src/membership/membership.ts'
+import { FAST } from './membership-node.ts'
 
 export type WorkerOrder =
   /** Blocks the event loop right after the next suspicion has been broadcast. */

@@ -1,5 +1,5 @@
 /** Generates snapshots whose contents are determined by a number, so that a test can tell whether a file is intact. */
-import { encodeSnapshot } from '../../../src/membership/seeds/snapshot.js'
+import { encodeSnapshot } from '../../../src/membership/seeds/snapshot.ts'
 
 export function numberedSnapshot(number: number): string {
   const members = [{ name: `${number}`, address: `10.0.0.1:${(number % 65_535) + 1}` }]

@@ -5,8 +5,8 @@
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { promisify } from 'node:util'
-import { freePort } from '../network/free-ports.js'
-import { until } from '../until.js'
+import { freePort } from '../network/free-ports.ts'
+import { until } from '../until.ts'
 
 const run = promisify(execFile)
 const START_TRIES = 3

@@ -1,6 +1,6 @@
 /** A child process that replaces a snapshot file as fast as it can, until it is killed. */
-import { SnapshotFile } from '../../../src/membership/seeds/snapshot-file.js'
-import { numberedSnapshot } from './numbered-snapshot.js'
+import { SnapshotFile } from '../../../src/membership/seeds/snapshot-file.ts'
+import { numberedSnapshot } from './numbered-snapshot.ts'
 
 const [path = '', first = '0'] = process.argv.slice(2)
 const file = await SnapshotFile.open(path)

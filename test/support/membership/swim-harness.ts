@@ -3,19 +3,19 @@
  * encoded by the real codec, and inspects the packets, events and other effects that the core produces.
  */
 
-import { type Model, partsOf } from '../../../harness/sim/memberlist-model.js'
-import { formatHostPort, type HostPort, ipToBytes } from '../../../src/base/address.js'
-import { EMPTY_BYTES, utf8Encode } from '../../../src/base/bytes.js'
-import { type Broadcast, PAYLOAD_MAGIC, type PayloadHandler, type Verdict } from '../../../src/base/gossip-payload.js'
-import { seededRandom } from '../../../src/base/random.js'
-import { PROFILES, type SwimConfig } from '../../../src/membership/core/config.js'
-import type { Effect, MemberEvent, Notice, Question } from '../../../src/membership/core/effects.js'
-import type { ConnectOutcome, SwimOptions } from '../../../src/membership/core/swim-contract.js'
-import { Swim } from '../../../src/membership/swim.js'
-import type { MonitorEvent } from '../../../src/membership/verify/monitor.js'
-import { encodeCompound } from '../../../src/membership/wire/compound.js'
-import { decodePacket } from '../../../src/membership/wire/decode.js'
-import { encodeMessage } from '../../../src/membership/wire/encode.js'
+import { type Model, partsOf } from '../../../harness/sim/memberlist-model.ts'
+import { formatHostPort, type HostPort, ipToBytes } from '../../../src/base/address.ts'
+import { EMPTY_BYTES, utf8Encode } from '../../../src/base/bytes.ts'
+import { type Broadcast, PAYLOAD_MAGIC, type PayloadHandler, type Verdict } from '../../../src/base/gossip-payload.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import { PROFILES, type SwimConfig } from '../../../src/membership/core/config.ts'
+import type { Effect, MemberEvent, Notice, Question } from '../../../src/membership/core/effects.ts'
+import type { ConnectOutcome, SwimOptions } from '../../../src/membership/core/swim-contract.ts'
+import { Swim } from '../../../src/membership/swim.ts'
+import type { MonitorEvent } from '../../../src/membership/verify/monitor.ts'
+import { encodeCompound } from '../../../src/membership/wire/compound.ts'
+import { decodePacket } from '../../../src/membership/wire/decode.ts'
+import { encodeMessage } from '../../../src/membership/wire/encode.ts'
 import type {
   Alive,
   Dead,
@@ -26,9 +26,9 @@ import type {
   StreamMessage,
   Suspect,
   WireState,
-} from '../../../src/membership/wire/messages.js'
-import { StreamDecoder } from '../../../src/membership/wire/stream.js'
-import { encodeTags } from '../../../src/membership/wire/tags.js'
+} from '../../../src/membership/wire/messages.ts'
+import { StreamDecoder } from '../../../src/membership/wire/stream.ts'
+import { encodeTags } from '../../../src/membership/wire/tags.ts'
 
 export const VSN: Uint8Array = Uint8Array.of(1, 5, 2, 0, 0, 0)
 export const PORT = 7_946

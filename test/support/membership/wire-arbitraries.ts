@@ -1,7 +1,7 @@
 /** Generators of valid gossip messages, for property tests. */
 import * as fc from 'fast-check'
-import { utf8Encode } from '../../../src/base/bytes.js'
-import type { PacketMessage, PushPull, WireState } from '../../../src/membership/wire/messages.js'
+import { utf8Encode } from '../../../src/base/bytes.ts'
+import type { PacketMessage, PushPull, WireState } from '../../../src/membership/wire/messages.ts'
 
 const u32 = fc.oneof(fc.constantFrom(0, 127, 128, 255, 256, 65_535, 65_536, 0xffff_ffff), fc.nat(0xffff_ffff))
 const name = fc.string({ unit: 'binary', minLength: 1, maxLength: 80 }).filter((text) => utf8Encode(text).length <= 255)

@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
-import { encodeCompressed } from '../../../src/membership/wire/compress.js'
-import { CRC_HEADER_BYTES } from '../../../src/membership/wire/crc.js'
+import { encodeCompressed } from '../../../src/membership/wire/compress.ts'
+import { CRC_HEADER_BYTES } from '../../../src/membership/wire/crc.ts'
 import {
   type Alive,
   type DecodedPacket,
@@ -11,7 +11,7 @@ import {
   type PacketMessage,
   type PushNodeState,
   type PushPull,
-} from '../../../src/membership/wire/messages.js'
+} from '../../../src/membership/wire/messages.ts'
 
 interface WireVectors {
   /** Struct bodies as Go writes them, without the type byte. */

@@ -5,7 +5,7 @@
  */
 
 import { createSocket } from 'node:dgram'
-import { serveRequests } from '../../../harness/serve-requests.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
 
 /** The one-way delay in ms. Each packet gets a random delay within `jitterMs` of `delayMs`. */
 export interface Delay {

@@ -5,10 +5,10 @@
 
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import type { SwitchedHosts } from '../../../harness/switched-hosts.js'
-import { until } from '../until.js'
-import type { Delay, RelayRequests } from './delay-relay.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import type { SwitchedHosts } from '../../../harness/switched-hosts.ts'
+import { until } from '../until.ts'
+import type { Delay, RelayRequests } from './delay-relay.ts'
 
 const RELAY = fileURLToPath(new URL('./delay-relay.ts', import.meta.url))
 const PORT = 7_000
@@ -29,7 +29,7 @@ export class DelayedNetwork {
     const owner = new ProcessOwner()
     const relay = owner.fork<RelayRequests>(RELAY, {
       wrapper: network.enter(0),
-      execArgv: ['--import', 'tsx'],
+      execArgv: [],
       args: [network.switchAddress, String(PORT)],
       stderr: 'inherit',
     })

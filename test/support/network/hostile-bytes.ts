@@ -1,6 +1,6 @@
 /** Generates malformed input for fuzz tests: random bytes, and mutations of valid messages. */
-import { concatBytes } from '../../../src/base/bytes.js'
-import { type Random, randomInt } from '../../../src/base/random.js'
+import { concatBytes } from '../../../src/base/bytes.ts'
+import { type Random, randomInt } from '../../../src/base/random.ts'
 
 /** Bytes with a special meaning in MessagePack or in memberlist's protocol. */
 const SPECIAL_BYTES = Uint8Array.from([

@@ -2,13 +2,13 @@
  * Generates malformed input for the three ports of a node. The inputs are derived from valid messages, depend only on
  * the random seed, and cycle through every kind of attack.
  */
-import { concatBytes, utf8Encode } from '../../../src/base/bytes.js'
-import type { Random } from '../../../src/base/random.js'
-import { encodeCompound } from '../../../src/membership/wire/compound.js'
-import { encodeMessage, encodePushPull } from '../../../src/membership/wire/encode.js'
-import { labelHeader } from '../../../src/membership/wire/label.js'
-import { aliveSample, compressed, nodeSample, pushPullSample } from '../membership/wire.js'
-import { damaged, nested, pick, randomBytes } from './hostile-bytes.js'
+import { concatBytes, utf8Encode } from '../../../src/base/bytes.ts'
+import type { Random } from '../../../src/base/random.ts'
+import { encodeCompound } from '../../../src/membership/wire/compound.ts'
+import { encodeMessage, encodePushPull } from '../../../src/membership/wire/encode.ts'
+import { labelHeader } from '../../../src/membership/wire/label.ts'
+import { aliveSample, compressed, nodeSample, pushPullSample } from '../membership/wire.ts'
+import { damaged, nested, pick, randomBytes } from './hostile-bytes.ts'
 
 /** The frames that a real client wrote. */
 export type RpcSamples = readonly [hello: Uint8Array, ...requests: Uint8Array[]]

@@ -9,10 +9,10 @@ import type { IncomingMessage } from 'node:http'
 import { Agent, request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { CertificateAuthority } from '../../../harness/certificates.js'
-import { ProcessOwner } from '../../../harness/process.js'
-import { until } from '../until.js'
-import { freePort } from './free-ports.js'
+import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { ProcessOwner } from '../../../harness/process.ts'
+import { until } from '../until.ts'
+import { freePort } from './free-ports.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: an object of the API; a missing field fails the test that reads it
 export type KubernetesObject = any

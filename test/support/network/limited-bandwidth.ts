@@ -2,9 +2,9 @@
  * Limits the bandwidth of a test network, which has no option for that. Each direction of a TCP connection carries one
  * segment after another. Datagrams are not limited. The limit applies to all simulated sockets until it is disposed of.
  */
-import { inIsolatedContext } from '../../../src/base/async-context.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
-import { MemorySocket } from '../../../src/testing/memory-socket.js'
+import { inIsolatedContext } from '../../../src/base/async-context.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
+import { MemorySocket } from '../../../src/testing/memory-socket.ts'
 
 export interface LimitedBandwidth extends Disposable {
   readonly bytesPerMs: number

@@ -4,11 +4,11 @@
  */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { SwitchedHosts } from '../../../harness/switched-hosts.js'
-import type { NodeOptions } from '../../../src/index.js'
-import { type NodeProcess, NodeProcesses } from '../nodes/node-process.js'
-import type { SeedScript } from '../nodes/scripted-seeds.js'
-import { until } from '../until.js'
+import { SwitchedHosts } from '../../../harness/switched-hosts.ts'
+import type { NodeOptions } from '../../../src/index.ts'
+import { type NodeProcess, NodeProcesses } from '../nodes/node-process.ts'
+import type { SeedScript } from '../nodes/scripted-seeds.ts'
+import { until } from '../until.ts'
 
 export interface Layout {
   /** Whether the hosts reach each other through `eth1`. */

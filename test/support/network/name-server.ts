@@ -3,7 +3,7 @@
  * RFC 2782).
  */
 import { createSocket, type Socket } from 'node:dgram'
-import { ipToBytes } from '../../../src/base/address.js'
+import { ipToBytes } from '../../../src/base/address.ts'
 
 export interface SrvRecord {
   readonly port: number

@@ -3,11 +3,11 @@
  * converge, which nodes were declared dead, and whether all nodes can call each other.
  */
 
-import { SwitchedHosts } from '../../../harness/switched-hosts.js'
-import type { NodeOptions, SwimConfig } from '../../../src/index.js'
-import { type NodeProcess, NodeProcesses } from '../nodes/node-process.js'
-import type { View } from '../nodes/node-protocol.js'
-import { until } from '../until.js'
+import { SwitchedHosts } from '../../../harness/switched-hosts.ts'
+import type { NodeOptions, SwimConfig } from '../../../src/index.ts'
+import { type NodeProcess, NodeProcesses } from '../nodes/node-process.ts'
+import type { View } from '../nodes/node-protocol.ts'
+import { until } from '../until.ts'
 
 /** The service that every node provides. */
 export const SERVICE = 'everywhere'

@@ -4,8 +4,8 @@
  */
 import { execFile, execFileSync } from 'node:child_process'
 import { isDeepStrictEqual, promisify } from 'node:util'
-import { FAST, WatchedMembership } from '../membership/membership-node.js'
-import { until } from '../until.js'
+import { FAST, WatchedMembership } from '../membership/membership-node.ts'
+import { until } from '../until.ts'
 
 /**
  * Dropping at the `input` hook is invisible to the sender. On loopback, every TCP connection has the source 127.0.0.1,

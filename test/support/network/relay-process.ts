@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
-import { ManagedProcess } from '../../../harness/process.js'
+import { ManagedProcess } from '../../../harness/process.ts'
 
 /** The proxy is inline JavaScript, so that it starts without bundling. */
 const PROGRAM = `

@@ -1,7 +1,7 @@
 /** A fake DNS resolver whose records a test can change, and helpers that detect IPv6 support on this host. */
 import { networkInterfaces } from 'node:os'
-import { canonicalHost } from '../../../src/base/address.js'
-import type { Resolver, SrvTarget } from '../../../src/membership/index.js'
+import { canonicalHost } from '../../../src/base/address.ts'
+import type { Resolver, SrvTarget } from '../../../src/membership/index.ts'
 
 export class TestResolver implements Resolver {
   /** Every name that was queried, in order. */

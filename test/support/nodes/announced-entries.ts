@@ -1,5 +1,5 @@
 import { onTestFinished, vi } from 'vitest'
-import { Registry } from '../../../src/registry/registry.js'
+import { Registry } from '../../../src/registry/registry.ts'
 
 /** Returns a function that counts the entries of all subscription lists that have replaced another list in this test. */
 export function countAnnouncedEntries(): () => number {

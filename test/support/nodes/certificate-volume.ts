@@ -1,9 +1,9 @@
 /** Certificate files for `SHOAL_TLS_*`, and a clock with which a test triggers the polls of those files. */
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Identity } from '../../../harness/certificates.js'
-import { type Clock, systemClock, type Timer } from '../../../src/base/clock.js'
-import { temporaryFolder } from '../temporary-file.js'
+import type { Identity } from '../../../harness/certificates.ts'
+import { type Clock, systemClock, type Timer } from '../../../src/base/clock.ts'
+import { temporaryFolder } from '../temporary-file.ts'
 
 const MINUTE_MS = 60_000
 

@@ -1,8 +1,8 @@
 /**
  * A `node:cluster` worker that starts an RPC listener on port 0, and sends the assigned port to the primary process.
  */
-import { ScriptedServices } from '../rpc/scripted-services.js'
-import { newServer, transportOf } from '../rpc/transport.js'
+import { ScriptedServices } from '../rpc/scripted-services.ts'
+import { newServer, transportOf } from '../rpc/transport.ts'
 
 const services = new ScriptedServices()
 const server = newServer(transportOf({ cluster: 'workers', node: 'worker', bootId: '1' }), { services })

@@ -1,7 +1,7 @@
 /** Event subscribers that log what they receive to files, so that the log survives when the process is killed. */
 import { openSync, readdirSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import type { EventDelivery, ShoalNode } from '../../../src/index.js'
+import type { EventDelivery, ShoalNode } from '../../../src/index.ts'
 
 /** Subscribes to `tick` events, and logs the number that each carries. */
 export async function logTicks(node: ShoalNode, folder: string, group?: string): Promise<void> {

@@ -2,11 +2,11 @@
  * A cluster for tests that restart or kill processes under load. Every process provides and calls the ledger service,
  * and a client node in the test's own process only calls it. At the end, the outcome of every call is accounted for.
  */
-import { createNode, type NodeInspection, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { until } from '../until.js'
-import { executions, Ledger, LedgerLoad, type LoadFailure, type LoadPlan, type LoadTally } from './ledger.js'
-import { type NodeProcess, NodeProcesses } from './node-process.js'
-import { type PeerLoss, PeerWatch } from './peer-watch.js'
+import { createNode, type NodeInspection, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { until } from '../until.ts'
+import { executions, Ledger, LedgerLoad, type LoadFailure, type LoadPlan, type LoadTally } from './ledger.ts'
+import { type NodeProcess, NodeProcesses } from './node-process.ts'
+import { type PeerLoss, PeerWatch } from './peer-watch.ts'
 
 export interface LedgerClusterPlan {
   readonly processes: number

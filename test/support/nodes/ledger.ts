@@ -12,8 +12,8 @@ import {
   type Method,
   method,
   type ShoalNode,
-} from '../../../src/index.js'
-import { pause } from '../until.js'
+} from '../../../src/index.ts'
+import { pause } from '../until.ts'
 
 type Entry = [id: string, workMs: number]
 

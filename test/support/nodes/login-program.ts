@@ -1,7 +1,7 @@
 /** A node that subscribes to one pattern for each online user, or publishes to such a user. */
 import { setImmediate } from 'node:timers/promises'
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { createNode, type Subscription } from '../../../src/index.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { createNode, type Subscription } from '../../../src/index.ts'
 
 const ONLINE = 1_000
 const node = await createNode({ cluster: 'logins', bind: '127.0.0.1:0', seeds: process.argv.slice(2) })

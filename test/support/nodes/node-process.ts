@@ -4,11 +4,11 @@
  */
 
 import { dirname } from 'node:path'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import type { ArgsOf, ResultOf } from '../../../harness/serve-requests.js'
-import type { NodeOptions } from '../../../src/index.js'
-import { until } from '../until.js'
-import type { NodeRequests, View } from './node-protocol.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import type { ArgsOf, ResultOf } from '../../../harness/serve-requests.ts'
+import type { NodeOptions } from '../../../src/index.ts'
+import { until } from '../until.ts'
+import type { NodeRequests, View } from './node-protocol.ts'
 
 export class NodeProcess {
   readonly name: string

@@ -2,10 +2,10 @@
  * The requests that a test can send to a node process, and their results. All values are plain data, because IPC uses
  * JSON.
  */
-import type { CallCbOptions, FailedAttempt, MemberEventType, NodeInspection, NodeOptions } from '../../../src/index.js'
-import type { LoadPlan, LoadTally } from './ledger.js'
-import type { PeerLoss } from './peer-watch.js'
-import type { SeedScript } from './scripted-seeds.js'
+import type { CallCbOptions, FailedAttempt, MemberEventType, NodeInspection, NodeOptions } from '../../../src/index.ts'
+import type { LoadPlan, LoadTally } from './ledger.ts'
+import type { PeerLoss } from './peer-watch.ts'
+import type { SeedScript } from './scripted-seeds.ts'
 
 export interface NodeRequests {
   start(options: NodeOptions, script?: SeedScript): Promise<{ address: string; rpcAddress: string }>

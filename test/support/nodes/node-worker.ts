@@ -1,11 +1,11 @@
 /** The program that `node-process.ts` starts. It runs one node, and leaves gracefully on SIGTERM. */
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { closeOnSignal, createNode, isRpcError, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { logTicks, mailOrders } from './event-logs.js'
-import { LedgerLoad, provideLedger } from './ledger.js'
-import type { EmittedEvents, LoopFailure, LoopPlan, NodeRequests, Tally, View } from './node-protocol.js'
-import { PeerWatch } from './peer-watch.js'
-import { ScriptedSeeds } from './scripted-seeds.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { closeOnSignal, createNode, isRpcError, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { logTicks, mailOrders } from './event-logs.ts'
+import { LedgerLoad, provideLedger } from './ledger.ts'
+import type { EmittedEvents, LoopFailure, LoopPlan, NodeRequests, Tally, View } from './node-protocol.ts'
+import { PeerWatch } from './peer-watch.ts'
+import { ScriptedSeeds } from './scripted-seeds.ts'
 
 let node: ShoalNode | undefined
 let loop: Loop | undefined

@@ -2,7 +2,7 @@
  * Records when a node loses its connection to a killed peer, and how many calls the node still sends to that peer
  * afterwards.
  */
-import type { ShoalNode } from '../../../src/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
 
 export interface PeerLoss {
   /** The wall-clock time at which a poll first found no connection. */

@@ -1,5 +1,5 @@
 /** A node that takes all its settings from the environment. */
-import { closeOnSignal, createNode } from '../../../src/index.js'
+import { closeOnSignal, createNode } from '../../../src/index.ts'
 
 const node = await createNode(process.argv.includes('--log') ? { logger: console } : {})
 closeOnSignal(node)

@@ -2,8 +2,8 @@
 import dns, { type LookupAddress } from 'node:dns'
 import { syncBuiltinESMExports } from 'node:module'
 import { isIP } from 'node:net'
-import type { NodeOptions } from '../../../src/index.js'
-import { pause } from '../until.js'
+import type { NodeOptions } from '../../../src/index.ts'
+import { pause } from '../until.ts'
 
 export interface SeedScript {
   readonly source: 'dns' | 'function'

@@ -1,8 +1,8 @@
 /**
  * Owns the nodes of a test, which run in this process on loopback. `close` closes them and picks a new cluster name.
  */
-import { createNode, isShoalError, type Member, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { until } from '../until.js'
+import { createNode, isShoalError, type Member, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { until } from '../until.ts'
 
 /** The paths by which a call can reach its service, each with its node options and call options. */
 export const CALL_WAYS: readonly (readonly [string, NodeOptions, { readonly forceRemote?: boolean }])[] = [

@@ -2,10 +2,10 @@
  * Two long-lived nodes meet short-lived members in virtual time. After each phase, the program prints what the heap holds
  * as one line of JSON. It runs in its own process, so that no other test appears in the snapshots.
  */
-import type { ShoalNode } from '../../../src/index.js'
-import { ServerSide } from '../../../src/rpc/channel/callee/server-side.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { type BytesByHolder, measureHolders } from './heap-holders.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { ServerSide } from '../../../src/rpc/channel/callee/server-side.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { type BytesByHolder, measureHolders } from './heap-holders.ts'
 
 const PHASES = ['warm-up', 'clean', 'leaking'] as const
 

@@ -1,7 +1,7 @@
 /** One node for the floods in a container. Its handlers keep their files until the test lets them finish. */
 import { setImmediate } from 'node:timers/promises'
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { createNode, type ShoalNode } from '../../../src/index.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
 
 export type FileType = 'text' | 'binary'
 

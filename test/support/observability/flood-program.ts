@@ -7,10 +7,10 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
 import { z } from 'zod'
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { createGateway } from '../../../src/http/index.js'
-import { createNode, defineService, method, type ShoalNode } from '../../../src/index.js'
-import { keyedState } from '../../../src/keyed/index.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { createGateway } from '../../../src/http/index.ts'
+import { createNode, defineService, method, type ShoalNode } from '../../../src/index.ts'
+import { keyedState } from '../../../src/keyed/index.ts'
 
 const Documents = defineService(
   'documents',

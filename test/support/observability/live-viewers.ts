@@ -1,8 +1,8 @@
 /** A service with keyed state, and viewers that keep watching its keys, in virtual time. */
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
-import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { type KeyedStore, keyedState } from '../../../src/keyed/index.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { type KeyedStore, keyedState } from '../../../src/keyed/index.ts'
 
 const input = z.object({ id: z.string() })
 

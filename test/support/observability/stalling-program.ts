@@ -1,6 +1,6 @@
 /** A node that blocks its event loop on request, with CPU-bound work or with garbage collection. */
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { createNode, isShoalError } from '../../../src/index.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { createNode, isShoalError } from '../../../src/index.ts'
 
 const STALL_MS = 2_200
 const node = await createNode({ cluster: 'stall', bind: '127.0.0.1:0' })

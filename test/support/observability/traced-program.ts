@@ -6,9 +6,9 @@
 import { context, propagation, ROOT_CONTEXT, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core'
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { createNode, type ShoalNode } from '../../../src/index.js'
-import { RecordedSpans } from './recorded-spans.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { createNode, type ShoalNode } from '../../../src/index.ts'
+import { RecordedSpans } from './recorded-spans.ts'
 
 export interface TracedSpan {
   readonly name: string

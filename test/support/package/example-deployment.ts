@@ -6,10 +6,10 @@ import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { expect, onTestFinished } from 'vitest'
-import { linkPinnedPackages } from '../../../harness/releases.js'
-import { freePort } from '../network/free-ports.js'
-import { pause, until } from '../until.js'
-import { extractFiles, RELEASE } from './released-programs.js'
+import { linkPinnedPackages } from '../../../harness/releases.ts'
+import { freePort } from '../network/free-ports.ts'
+import { pause, until } from '../until.ts'
+import { extractFiles, RELEASE } from './released-programs.ts'
 
 export interface Example {
   /** One entry for each process, in the order of a deploy. The first process is the HTTP gateway. */

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { cp, mkdir, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { commitOf, LATEST_RELEASE } from '../../../harness/releases.js'
+import { commitOf, LATEST_RELEASE } from '../../../harness/releases.ts'
 
 interface Edit {
   /** The upgrade step in `CHANGELOG.md` that asks for this edit. */

@@ -4,14 +4,14 @@ import { cp, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { bundleRelease, commitOf, type EditSource } from '../../../harness/releases.js'
-import type * as commandLine from '../../../src/cli/command-line.js'
-import type * as http from '../../../src/http/index.js'
-import type * as current from '../../../src/index.js'
-import type * as keyed from '../../../src/keyed/index.js'
-import type * as nestjs from '../../../src/nestjs/index.js'
-import type * as once from '../../../src/once/index.js'
-import type * as socketIo from '../../../src/socket-io/index.js'
+import { bundleRelease, commitOf, type EditSource } from '../../../harness/releases.ts'
+import type * as commandLine from '../../../src/cli/command-line.ts'
+import type * as http from '../../../src/http/index.ts'
+import type * as current from '../../../src/index.ts'
+import type * as keyed from '../../../src/keyed/index.ts'
+import type * as nestjs from '../../../src/nestjs/index.ts'
+import type * as once from '../../../src/once/index.ts'
+import type * as socketIo from '../../../src/socket-io/index.ts'
 
 export {
   commitOf,
@@ -20,7 +20,7 @@ export {
   RELEASES,
   releasesSince,
   WIRE_RELEASES,
-} from '../../../harness/releases.js'
+} from '../../../harness/releases.ts'
 
 /** The exports of one version. They have today's types, so a test must use only what that version offers. */
 export type Shoal = Pick<typeof current, 'createNode' | 'defineService' | 'method'>
@@ -65,7 +65,7 @@ export function importReleasedCli(release: string): Promise<Pick<typeof commandL
     const code = await readFile(envFile, 'utf8')
     await writeFile(envFile, code.replace(/import (\{.*\}) from 'dotenv'/, "const $1 = await import(String('dotenv'))"))
   }
-  return importEntryPoints(release, ['src/cli/command-line.js'], edit)
+  return importEntryPoints(release, ['src/cli/command-line.ts'], edit)
 }
 
 async function importEntryPoints<Exports>(

@@ -5,8 +5,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
 
 export interface Launch {
   readonly command: string

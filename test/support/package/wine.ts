@@ -10,9 +10,9 @@ import { cp, mkdir, symlink, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { transform } from 'esbuild'
-import { type ManagedProcess, ProcessOwner } from '../../../harness/process.js'
-import { until } from '../until.js'
-import type { WineHostRequests } from './wine-host.js'
+import { type ManagedProcess, ProcessOwner } from '../../../harness/process.ts'
+import { until } from '../until.ts'
+import type { WineHostRequests } from './wine-host.ts'
 
 export interface WindowsProcess {
   /** Everything that the process has written to stdout and stderr. */

@@ -1,9 +1,9 @@
 /** Provides realistic services on real nodes. Every method returns the name of its node. */
-import { type RealisticService, realisticServices } from '../../../harness/realistic-services.js'
-import { seededRandom } from '../../../src/base/random.js'
-import type { ShoalNode } from '../../../src/index.js'
-import * as current from '../../../src/index.js'
-import type { Shoal } from '../package/released-versions.js'
+import { type RealisticService, realisticServices } from '../../../harness/realistic-services.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import * as current from '../../../src/index.ts'
+import type { Shoal } from '../package/released-versions.ts'
 
 /** Returns the services of one role. No other role has these service names. */
 export function servicesOfRole(role: number, count?: number): RealisticService[] {

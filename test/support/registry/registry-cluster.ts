@@ -3,13 +3,13 @@
  * two registries run a push/pull.
  */
 import { createHash } from 'node:crypto'
-import { EMPTY_BYTES } from '../../../src/base/bytes.js'
-import { seededRandom } from '../../../src/base/random.js'
-import { decodeMessage } from '../../../src/registry/records/codec.js'
-import type { MemberView, RegistryEffect } from '../../../src/registry/records/effects.js'
-import type { RecordSet } from '../../../src/registry/records/messages.js'
-import { Registry } from '../../../src/registry/registry.js'
-import type { RegistryOptions } from '../../../src/registry/registry-options.js'
+import { EMPTY_BYTES } from '../../../src/base/bytes.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import { decodeMessage } from '../../../src/registry/records/codec.ts'
+import type { MemberView, RegistryEffect } from '../../../src/registry/records/effects.ts'
+import type { RecordSet } from '../../../src/registry/records/messages.ts'
+import { Registry } from '../../../src/registry/registry.ts'
+import type { RegistryOptions } from '../../../src/registry/registry-options.ts'
 
 export const BOOT_1 = '0190000000010000aaaa'
 export const BOOT_2 = '0190000000020000bbbb'

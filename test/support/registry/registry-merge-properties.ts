@@ -4,11 +4,11 @@
  */
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { EMPTY_BYTES } from '../../../src/base/bytes.js'
-import { seededRandom, shuffle } from '../../../src/base/random.js'
-import { decodeMessage, encodeMessage, encodeMeta } from '../../../src/registry/records/codec.js'
-import type { Registry } from '../../../src/registry/registry.js'
-import { BOOT_1, BOOT_2, member, newRegistry, pushPull, recordSetsOf, takeBroadcast } from './registry-cluster.js'
+import { EMPTY_BYTES } from '../../../src/base/bytes.ts'
+import { seededRandom, shuffle } from '../../../src/base/random.ts'
+import { decodeMessage, encodeMessage, encodeMeta } from '../../../src/registry/records/codec.ts'
+import type { Registry } from '../../../src/registry/registry.ts'
+import { BOOT_1, BOOT_2, member, newRegistry, pushPull, recordSetsOf, takeBroadcast } from './registry-cluster.ts'
 
 type Route = 'message' | 'state'
 interface Sent {

@@ -1,8 +1,8 @@
 /** Builds the records of replicas, which differ only in their owner unless a test overrides a field. */
-import { weighRecord } from '../../../src/registry/records/declaration.js'
-import type { RecordSet } from '../../../src/registry/records/messages.js'
-import type { RegistryRecord } from '../../../src/registry/records/record.js'
-import { BOOT_1 } from './registry-cluster.js'
+import { weighRecord } from '../../../src/registry/records/declaration.ts'
+import type { RecordSet } from '../../../src/registry/records/messages.ts'
+import type { RegistryRecord } from '../../../src/registry/records/record.ts'
+import { BOOT_1 } from './registry-cluster.ts'
 
 export function replicaRecord(node: string, fields: Partial<RegistryRecord> = {}): RegistryRecord {
   return weighRecord({

@@ -1,7 +1,7 @@
 /** A process that provides the realistic services of one role, and calls those of other roles. It leaves on SIGTERM. */
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { closeOnSignal, createNode, type NodeOptions, type ShoalNode } from '../../../src/index.js'
-import { lastMethodOf, provideAll, servicesOfRole } from './realistic-provider.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { closeOnSignal, createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
+import { lastMethodOf, provideAll, servicesOfRole } from './realistic-provider.ts'
 
 export type RoleRequests = {
   /** Resolves with the node's address once all its services are provided. */

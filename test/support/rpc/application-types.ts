@@ -2,7 +2,7 @@
 import { ObjectId } from 'bson'
 import { Decimal } from 'decimal.js'
 import { Temporal } from 'temporal-polyfill'
-import type { ApplicationType } from '../../../src/index.js'
+import type { ApplicationType } from '../../../src/index.ts'
 
 export class Money {
   readonly amount: Decimal

@@ -1,10 +1,10 @@
 /** Drives the load balancer with scripted attempts and a manual clock. */
-import type { RpcError } from '../../../src/base/errors.js'
-import { seededRandom } from '../../../src/base/random.js'
-import type { Candidate, Directory, MeasuredCall, Selection, Shortlist } from '../../../src/rpc/api/directory.js'
-import { Balancer } from '../../../src/rpc/balancing/balancer.js'
-import type { MethodHealth } from '../../../src/rpc/balancing/method-health.js'
-import { candidate } from './rpc-fakes.js'
+import type { RpcError } from '../../../src/base/errors.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import type { Candidate, Directory, MeasuredCall, Selection, Shortlist } from '../../../src/rpc/api/directory.ts'
+import { Balancer } from '../../../src/rpc/balancing/balancer.ts'
+import type { MethodHealth } from '../../../src/rpc/balancing/method-health.ts'
+import { candidate } from './rpc-fakes.ts'
 
 export class BalancedCalls {
   at = 100_000

@@ -3,14 +3,14 @@
  * scripted, except at the stage `executing`. `close` releases everything.
  */
 
-import { formatHostPort } from '../../../src/base/address.js'
-import { type Admission, currentCall, Rpc, type RpcOptions } from '../../../src/rpc/index.js'
-import { FrameKind, MORE_FLAG } from '../../../src/rpc/wire/frame.js'
-import { newBudget } from '../budgets.js'
-import { RelayProcess } from '../network/relay-process.js'
-import { until } from '../until.js'
-import { directoryOf } from './rpc-fakes.js'
-import { ScriptedCallee } from './scripted-callee.js'
+import { formatHostPort } from '../../../src/base/address.ts'
+import { type Admission, currentCall, Rpc, type RpcOptions } from '../../../src/rpc/index.ts'
+import { FrameKind, MORE_FLAG } from '../../../src/rpc/wire/frame.ts'
+import { newBudget } from '../budgets.ts'
+import { RelayProcess } from '../network/relay-process.ts'
+import { until } from '../until.ts'
+import { directoryOf } from './rpc-fakes.ts'
+import { ScriptedCallee } from './scripted-callee.ts'
 
 /** The stages of a remote call. At `streaming`, the caller has read one item. */
 export const STAGES = ['dial', 'hello', 'queued', 'written', 'executing', 'replying', 'streaming'] as const

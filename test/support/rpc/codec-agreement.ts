@@ -5,12 +5,12 @@
 
 import * as fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type Random, randomInt, seededRandom } from '../../../src/base/random.js'
-import { isBundled } from '../../../src/rpc/codec/bundle.js'
-import { MsgpackCodec, type PayloadCodec, PlainCodec } from '../../../src/rpc/codec/codec.js'
-import type { PayloadForm } from '../../../src/rpc/codec/writer.js'
-import { TEST_SEED } from '../suite-size.js'
-import { temporalValue } from './temporal-values.js'
+import { type Random, randomInt, seededRandom } from '../../../src/base/random.ts'
+import { isBundled } from '../../../src/rpc/codec/bundle.ts'
+import { MsgpackCodec, type PayloadCodec, PlainCodec } from '../../../src/rpc/codec/codec.ts'
+import type { PayloadForm } from '../../../src/rpc/codec/writer.ts'
+import { TEST_SEED } from '../suite-size.ts'
+import { temporalValue } from './temporal-values.ts'
 
 const seed = TEST_SEED
 const limits = { payloadBytesMax: 100_000, decodedBytesMax: 20_000 }

@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from '../../../src/base/clock.js'
+import { type Clock, systemClock } from '../../../src/base/clock.ts'
 
 export interface CountingClock extends Clock {
   readonly pendingTimers: () => number

@@ -1,7 +1,7 @@
 /** A manually driven event loop with a `FairShareScheduler` on it. */
 
-import { type FairShare, FairShareScheduler } from '../../../src/rpc/channel/fair-share.js'
-import { Flusher } from '../../../src/rpc/channel/flusher.js'
+import { type FairShare, FairShareScheduler } from '../../../src/rpc/channel/fair-share.ts'
+import { Flusher } from '../../../src/rpc/channel/flusher.ts'
 
 /** Time advances only when the test simulates work, and a turn of the loop runs only when the test asks for it. */
 export class ManualEventLoop {

@@ -1,7 +1,7 @@
 /** Callers that send open-loop load to the service 'shop' in virtual time, and a connection pool for its handlers. */
-import { seededRandom } from '../../../src/base/random.js'
-import { type CallCbOptions, currentCall, type RpcError, type ShoalNode } from '../../../src/index.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { type CallCbOptions, currentCall, type RpcError, type ShoalNode } from '../../../src/index.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
 
 export interface CallResult {
   readonly startedAt: number

@@ -1,7 +1,7 @@
 /** Restarts all providers of a service in virtual time, and measures how soon the waiting calls are answered. */
 import { expect } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 type End = 'leave' | 'crash'
 /** Which nodes each side uses as its seeds. */

@@ -4,10 +4,10 @@
  */
 
 import { getEventListeners } from 'node:events'
-import { serveRequests } from '../../../harness/serve-requests.js'
-import { Peers } from '../../../src/rpc/channel/caller/peers.js'
-import { serialize } from './sent-arguments.js'
-import { newServer, transportOf } from './transport.js'
+import { serveRequests } from '../../../harness/serve-requests.ts'
+import { Peers } from '../../../src/rpc/channel/caller/peers.ts'
+import { serialize } from './sent-arguments.ts'
+import { newServer, transportOf } from './transport.ts'
 
 export interface CountsPlan {
   readonly concurrent: number

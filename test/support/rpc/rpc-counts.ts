@@ -1,8 +1,8 @@
 /** The shared body of the leak tests: many calls must all be answered correctly and leave no resources behind. */
 
 import { expect } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import type { CountsPlan, CountsRequests, CountsResult } from './rpc-counts-program.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import type { CountsPlan, CountsRequests, CountsResult } from './rpc-counts-program.ts'
 
 const MIB = 1024 * 1024
 /**

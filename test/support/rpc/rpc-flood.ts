@@ -1,9 +1,9 @@
 /** The shared body of the flood tests: a flooded node must keep serving a legitimate caller with bounded memory. */
 
 import { expect } from 'vitest'
-import { ProcessOwner } from '../../../harness/process.js'
-import { until } from '../until.js'
-import type { FloodRequests, VictimState } from './flood/program.js'
+import { ProcessOwner } from '../../../harness/process.ts'
+import { until } from '../until.ts'
+import type { FloodRequests, VictimState } from './flood/program.ts'
 
 export interface FloodPlan {
   readonly frames: number

@@ -4,8 +4,8 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'vitest'
-import { concatBytes } from '../../../src/base/bytes.js'
-import { type ManualLink, SessionPair } from './session-pair.js'
+import { concatBytes } from '../../../src/base/bytes.ts'
+import { type ManualLink, SessionPair } from './session-pair.ts'
 
 export interface Step {
   readonly from: 'caller' | 'callee'

@@ -3,15 +3,15 @@
  * that a test can pause a call at stages where a real callee never stops.
  */
 import { createServer, type Server, type Socket } from 'node:net'
-import type { CallErrorCode, Executed } from '../../../src/base/errors.js'
-import { MsgpackCodec } from '../../../src/rpc/codec/codec.js'
-import { ByteWriter } from '../../../src/rpc/wire/bytes.js'
-import { encodeErrorHead, encodeGoingAway } from '../../../src/rpc/wire/envelope.js'
-import { FrameKind, FrameReader, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
-import { encodeWelcome } from '../../../src/rpc/wire/hello.js'
-import { FRAME_BYTES_MAX } from '../../../src/rpc/wire/limits.js'
-import { until } from '../until.js'
-import { rawFrame } from './session-pair.js'
+import type { CallErrorCode, Executed } from '../../../src/base/errors.ts'
+import { MsgpackCodec } from '../../../src/rpc/codec/codec.ts'
+import { ByteWriter } from '../../../src/rpc/wire/bytes.ts'
+import { encodeErrorHead, encodeGoingAway } from '../../../src/rpc/wire/envelope.ts'
+import { FrameKind, FrameReader, OWN_FEATURES } from '../../../src/rpc/wire/frame.ts'
+import { encodeWelcome } from '../../../src/rpc/wire/hello.ts'
+import { FRAME_BYTES_MAX } from '../../../src/rpc/wire/limits.ts'
+import { until } from '../until.ts'
+import { rawFrame } from './session-pair.ts'
 
 export interface ReceivedFrame {
   readonly kind: number

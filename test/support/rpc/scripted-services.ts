@@ -1,6 +1,6 @@
 /** Replaces the services of a node, and records incoming calls so that the test can answer them. */
-import type { CancelReason, Outcome } from '../../../src/rpc/api/call-request.js'
-import type { CallServer, IncomingCall } from '../../../src/rpc/serving/incoming-call.js'
+import type { CancelReason, Outcome } from '../../../src/rpc/api/call-request.ts'
+import type { CallServer, IncomingCall } from '../../../src/rpc/serving/incoming-call.ts'
 
 export interface ArrivedCall {
   readonly call: IncomingCall

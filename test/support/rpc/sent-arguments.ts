@@ -1,7 +1,7 @@
 /** Gives hand-made requests the serialized arguments that `planCall` would add. */
-import type { CallRequest, SentArguments } from '../../../src/rpc/api/call-request.js'
-import { type PayloadCodec, PlainCodec } from '../../../src/rpc/codec/codec.js'
-import { SerializedArguments } from '../../../src/rpc/codec/serialized-arguments.js'
+import type { CallRequest, SentArguments } from '../../../src/rpc/api/call-request.ts'
+import { type PayloadCodec, PlainCodec } from '../../../src/rpc/codec/codec.ts'
+import { SerializedArguments } from '../../../src/rpc/codec/serialized-arguments.ts'
 
 const CODEC = new PlainCodec()
 

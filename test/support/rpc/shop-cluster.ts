@@ -1,6 +1,6 @@
 /** A cluster in virtual time for testing the load balancer: one caller, and instances whose behaviour the test controls. */
-import type { CallCbOptions, ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { CallCbOptions, ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 export const FAILED = 'failed'
 export const METHODS: readonly string[] = ['get', 'put', 'list', 'count', 'find', 'move', 'poll']

@@ -1,6 +1,6 @@
 /** Makes calls of every kind with one long-lived signal, and counts the listeners that they leave on it. */
 import { getEventListeners } from 'node:events'
-import type { CallCbOptions, ShoalNode } from '../../../src/index.js'
+import type { CallCbOptions, ShoalNode } from '../../../src/index.ts'
 
 export const SERVICE = 'signalled'
 export const METHODS = {

@@ -1,15 +1,15 @@
 /** Creates the shared dependencies of an RPC client or server, with the limits that a test specifies. */
 
-import { type Clock, systemClock } from '../../../src/base/clock.js'
-import { Deadlines } from '../../../src/base/deadlines.js'
-import type { MemoryBudget } from '../../../src/base/memory-budget.js'
-import { RpcServer, type RpcServerOptions } from '../../../src/rpc/channel/callee/server.js'
-import type { Transport } from '../../../src/rpc/channel/channel.js'
-import { Flusher } from '../../../src/rpc/channel/flusher.js'
-import { PlainCodec } from '../../../src/rpc/codec/codec.js'
-import { type RpcLimits, resolveRpcLimits } from '../../../src/rpc/wire/limits.js'
-import { Memory } from '../../../src/rpc/wire/memory.js'
-import { newBudget } from '../budgets.js'
+import { type Clock, systemClock } from '../../../src/base/clock.ts'
+import { Deadlines } from '../../../src/base/deadlines.ts'
+import type { MemoryBudget } from '../../../src/base/memory-budget.ts'
+import { RpcServer, type RpcServerOptions } from '../../../src/rpc/channel/callee/server.ts'
+import type { Transport } from '../../../src/rpc/channel/channel.ts'
+import { Flusher } from '../../../src/rpc/channel/flusher.ts'
+import { PlainCodec } from '../../../src/rpc/codec/codec.ts'
+import { type RpcLimits, resolveRpcLimits } from '../../../src/rpc/wire/limits.ts'
+import { Memory } from '../../../src/rpc/wire/memory.ts'
+import { newBudget } from '../budgets.ts'
 
 export function transportOf(
   identity: Transport['identity'],

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module'
 import { PassThrough, Readable } from 'node:stream'
 import { Header, Parser } from 'tar'
-import type { Items, SourceContext } from './sources.js'
+import type { Items, SourceContext } from './sources.ts'
 
 const require = createRequire(import.meta.url) // These packages ship without complete types.
 const multer = require('multer')

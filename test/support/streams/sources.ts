@@ -11,7 +11,7 @@ import { PassThrough, Readable, type Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { ReadableStream } from 'node:stream/web'
 import { createGunzip, gzipSync } from 'node:zlib'
-import { openFormFile, openTarEntry, openTarStreamEntry } from './package-sources.js'
+import { openFormFile, openTarEntry, openTarStreamEntry } from './package-sources.ts'
 
 /** A stream of chunks, or of lines without their line feeds. */
 export type Items = AsyncIterable<Uint8Array | string>

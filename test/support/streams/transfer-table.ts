@@ -1,6 +1,6 @@
 /** Lists the ways to send a stream: every combination of source, observer, route, reader, size and scenario. */
-import { RpcError } from '../../../src/index.js'
-import { type Items, OBSERVERS, type Observer, SOURCES, type Source } from './sources.js'
+import { RpcError } from '../../../src/index.ts'
+import { type Items, OBSERVERS, type Observer, SOURCES, type Source } from './sources.ts'
 
 export interface Scenario {
   readonly name: string

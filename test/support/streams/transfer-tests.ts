@@ -5,11 +5,11 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../src/index.js'
-import { TestNodes } from '../nodes/test-nodes.js'
-import { until } from '../until.js'
-import { type Content, generate, type Items, letSourceRun, type SourceContext, writeContent } from './sources.js'
-import { describeRow, mayFail, mayOverflow, type Row, SCENARIOS } from './transfer-table.js'
+import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { TestNodes } from '../nodes/test-nodes.ts'
+import { until } from '../until.ts'
+import { type Content, generate, type Items, letSourceRun, type SourceContext, writeContent } from './sources.ts'
+import { describeRow, mayFail, mayOverflow, type Row, SCENARIOS } from './transfer-table.ts'
 
 interface Transfer extends Row, SourceContext {
   readonly id: number

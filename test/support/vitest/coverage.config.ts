@@ -1,7 +1,7 @@
 /** `npm run test:coverage`: the fast suite and the integration tests. Code that runs in a child process is not counted. */
 import { mergeConfig, type ViteUserConfig } from 'vitest/config'
-import fast from '../../../vitest.config.js'
-import { ISOLATED } from './suites.js'
+import fast from '../../../vitest.config.ts'
+import { ISOLATED } from './suites.ts'
 
 const config: ViteUserConfig = mergeConfig(fast, {
   test: {

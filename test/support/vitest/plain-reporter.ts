@@ -3,7 +3,7 @@
  * are written when the process exits, so that they follow the output of the other reporters.
  */
 import type { Reporter, SerializedError, TestModule } from 'vitest/node'
-import { type FileTime, timeTable } from './time-table.js'
+import { type FileTime, timeTable } from './time-table.ts'
 
 export default class PlainReporter implements Reporter {
   readonly #startTimes = new Map<TestModule['id'], number>()

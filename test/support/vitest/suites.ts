@@ -1,6 +1,6 @@
 /** Which test files belong to `npm test`, and which to `npm run test:full`. The Vitest configurations read these lists. */
 import { readFileSync } from 'node:fs'
-import { projectFiles } from '../project-files.js'
+import { projectFiles } from '../project-files.ts'
 
 /** Files with this suffix run only in the full suite. */
 export const FULL_ONLY = '{test,bench/test}/**/*.full.test.ts'
@@ -29,7 +29,7 @@ export const ISOLATED: string[] = ['test/integration/*/{node-isolated,node-warni
 
 const sourceOf = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')
 
-const IMPORTS_SUITE_SIZE = /\b(IS_FULL_SUITE|cases|itInFullSuite|seeds)\b[\w\s,]*\} from '[./]*support\/suite-size\.js'/
+const IMPORTS_SUITE_SIZE = /\b(IS_FULL_SUITE|cases|itInFullSuite|seeds)\b[\w\s,]*\} from '[./]*support\/suite-size\.ts'/
 
 /** These files run in both suites, because they have further cases in the full suite. */
 const LARGER_IN_FULL_SUITE: string[] = ['unit', 'property', 'paper', 'fuzz']
@@ -46,7 +46,7 @@ export const LONG_VIRTUAL_TIME: string[] = [
 /** `npm run test:full` leaves these simulations out, because `npm test` already runs all of their cases. */
 export const FIXED_SIZE: string[] = projectFiles('test/sim', '.test.ts')
   .filter((path) => !path.endsWith('.full.test.ts'))
-  .filter((path) => !sourceOf(path).includes('/suite-size.js'))
+  .filter((path) => !sourceOf(path).includes('/suite-size.ts'))
 
 /**
  * Files with small clusters that spend nearly all of their time waiting for protocol timeouts. They need little

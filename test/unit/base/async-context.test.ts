@@ -1,10 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Socket } from 'node:net'
 import { describe, expect, it } from 'vitest'
-import { captureContext } from '../../../src/base/async-context.js'
-import { dialOver } from '../../../src/rpc/channel/socket.js'
-import { RealTime, type TimeSource } from '../../../src/testing/time-source.js'
-import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import { captureContext } from '../../../src/base/async-context.ts'
+import { dialOver } from '../../../src/rpc/channel/socket.ts'
+import { RealTime, type TimeSource } from '../../../src/testing/time-source.ts'
+import { VirtualTime } from '../../../src/testing/virtual-time.ts'
 
 const request = new AsyncLocalStorage<string>()
 
@@ -38,7 +38,7 @@ describe('the async context', () => {
   })
 
   it('of an isolated call does not belong to the request that loaded the package', async () => {
-    const freshCopy = '../../../src/base/async-context.js?during-a-request'
+    const freshCopy = '../../../src/base/async-context.ts?during-a-request'
     const { outsideCalls, inIsolatedContext } = await request.run('first request', () => import(freshCopy))
     const read = async (): Promise<string | undefined> => {
       await Promise.resolve()

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { BoundedMap } from '../../../src/base/bounded-map.js'
+import { BoundedMap } from '../../../src/base/bounded-map.ts'
 
 it('a full map evicts the entry that was written longest ago, and reports only evictions', () => {
   const evicted: number[] = []

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { ByteCache } from '../../../src/base/byte-cache.js'
-import { utf8Encode } from '../../../src/base/bytes.js'
+import { ByteCache } from '../../../src/base/byte-cache.ts'
+import { utf8Encode } from '../../../src/base/bytes.ts'
 
 function counting(slots: number): { cache: ByteCache<{ text: string }>; made: string[] } {
   const made: string[] = []

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { tryShortUtf8, tryUtf8Decode } from '../../../src/base/bytes.js'
-import { TEST_SEED } from '../../support/suite-size.js'
+import { tryShortUtf8, tryUtf8Decode } from '../../../src/base/bytes.ts'
+import { TEST_SEED } from '../../support/suite-size.ts'
 
 /** The limits of each range of bytes in UTF-8. 0xed is left out, because it starts the surrogates. */
 const byte = fc.constantFrom(

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ChurnMap } from '../../../src/base/churn-map.js'
+import { ChurnMap } from '../../../src/base/churn-map.ts'
 
 it('a churn map keeps its remaining entries in order after many deletions', () => {
   const map = new ChurnMap<number, string>()

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { Clock } from '../../../src/base/clock.js'
-import { Deadlines, type Expiring } from '../../../src/base/deadlines.js'
+import type { Clock } from '../../../src/base/clock.ts'
+import { Deadlines, type Expiring } from '../../../src/base/deadlines.ts'
 
 function listOf(count: number) {
   let now = 100

@@ -1,8 +1,8 @@
 /** The fields to which `isShoalError(error, code)` narrows exist on the errors that a node creates. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { isShoalError, RpcError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { isShoalError, RpcError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let web: ShoalNode

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ErrorPlaces } from '../../../src/base/error-places.js'
+import { ErrorPlaces } from '../../../src/base/error-places.ts'
 
 it('accepts new places again an hour after the set became full', () => {
   let now = 5_000_000

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { splitBy } from '../../../src/base/group-by.js'
+import { splitBy } from '../../../src/base/group-by.ts'
 
 it('keeps groups and items in their order of appearance, even if the keys look like integers', () => {
   const items = ['xa', '2b', '1a', '2a']

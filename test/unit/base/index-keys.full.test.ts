@@ -1,9 +1,9 @@
 /** The memory that objects with index-like keys retain, on every path that builds them from network input. */
 import { describe, expect, it } from 'vitest'
-import { decodeMeta, encodeMeta } from '../../../src/registry/records/codec.js'
-import { MsgpackCodec, PlainCodec } from '../../../src/rpc/codec/codec.js'
-import { ValuePreparation } from '../../../src/rpc/codec/values.js'
-import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/observability/retained-heap.js'
+import { decodeMeta, encodeMeta } from '../../../src/registry/records/codec.ts'
+import { MsgpackCodec, PlainCodec } from '../../../src/rpc/codec/codec.ts'
+import { ValuePreparation } from '../../../src/rpc/codec/values.ts'
+import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/observability/retained-heap.ts'
 
 describe.each([
   ['plain', new PlainCodec()],

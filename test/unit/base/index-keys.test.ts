@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { decodeMeta, encodeMeta } from '../../../src/registry/records/codec.js'
-import { copyPlainData, type PlainData } from '../../../src/registry/records/plain-data.js'
-import type { ServiceMeta } from '../../../src/registry/records/record.js'
-import { MsgpackCodec, PlainCodec } from '../../../src/rpc/codec/codec.js'
-import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/observability/retained-heap.js'
-import { itInFullSuite } from '../../support/suite-size.js'
+import { decodeMeta, encodeMeta } from '../../../src/registry/records/codec.ts'
+import { copyPlainData, type PlainData } from '../../../src/registry/records/plain-data.ts'
+import type { ServiceMeta } from '../../../src/registry/records/record.ts'
+import { MsgpackCodec, PlainCodec } from '../../../src/rpc/codec/codec.ts'
+import { BYTES_PER_RECORD_MAX, bytesPerRecord, listOf, RECORDS } from '../../support/observability/retained-heap.ts'
+import { itInFullSuite } from '../../support/suite-size.ts'
 
 describe.each([
   ['plain', new PlainCodec()],

@@ -1,8 +1,8 @@
 /** A `LightSignal` must behave like a real `AbortSignal` in everything that a call does with it. */
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { AbortWatch } from '../../../src/base/abort-watch.js'
-import { LightSignal } from '../../../src/base/light-signal.js'
+import { AbortWatch } from '../../../src/base/abort-watch.ts'
+import { LightSignal } from '../../../src/base/light-signal.ts'
 
 const index = fc.integer({ min: 0, max: 2 })
 const step = fc.oneof(

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { LinkedList } from '../../../src/base/linked-list.js'
+import { LinkedList } from '../../../src/base/linked-list.ts'
 
 const values = (list: LinkedList<string>): string => Array.from(list, ({ value }) => value).join('')
 

@@ -1,8 +1,8 @@
 import { format, stripVTControlCharacters } from 'node:util'
 import debug from 'debug'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { DebugLog } from '../../../src/base/log.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { DebugLog } from '../../../src/base/log.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const originalLog = debug.log
 let originalNames: string

@@ -1,6 +1,6 @@
 import { Encoder } from '@msgpack/msgpack'
 import { describe, expect, it } from 'vitest'
-import { MsgpackScan } from '../../../src/base/msgpack-scan.js'
+import { MsgpackScan } from '../../../src/base/msgpack-scan.ts'
 
 const scan = new MsgpackScan({ depthMax: 20, decodedBytesMax: 1_000_000 })
 const faultOf = (bytes: readonly number[] | Uint8Array): unknown => scan.scan(Uint8Array.from(bytes)).fault

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { markOwned, takeOwned } from '../../../src/base/owned-bytes.js'
+import { markOwned, takeOwned } from '../../../src/base/owned-bytes.ts'
 
 it('a marked chunk can be taken only once, also through another view of all its bytes', () => {
   const chunk = Buffer.alloc(8)

@@ -1,7 +1,7 @@
 import { Temporal } from 'temporal-polyfill'
 import { Temporal as Polyfill } from 'temporal-polyfill/implementation'
 import { expect, it } from 'vitest'
-import { isPlain, isSameValue } from '../../../src/base/plain-value.js'
+import { isPlain, isSameValue } from '../../../src/base/plain-value.ts'
 
 const day = (number: number) => new Temporal.PlainDate(2030, 1, number)
 

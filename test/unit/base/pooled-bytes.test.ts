@@ -1,11 +1,11 @@
 /** Bytes that are kept for long must not be slices of Node's buffer pool, because each slice keeps a block of 64 KiB. */
 import { EventEmitter } from 'node:events'
 import { expect, it } from 'vitest'
-import type { Clock } from '../../../src/base/clock.js'
-import { unpooled } from '../../../src/base/owned-bytes.js'
-import { parseText } from '../../../src/http/values.js'
-import { type LinkHandler, readTlsRecords } from '../../../src/rpc/channel/socket.js'
-import { decode, encode } from '../../../src/socket-io/message.js'
+import type { Clock } from '../../../src/base/clock.ts'
+import { unpooled } from '../../../src/base/owned-bytes.ts'
+import { parseText } from '../../../src/http/values.ts'
+import { type LinkHandler, readTlsRecords } from '../../../src/rpc/channel/socket.ts'
+import { decode, encode } from '../../../src/socket-io/message.ts'
 
 /** Returns the content of a buffer, and the size of the memory that it keeps. */
 const described = (bytes: unknown) => Buffer.isBuffer(bytes) && [String(bytes), bytes.buffer.byteLength]

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { bindFirstFree, parseBind } from '../../../src/base/port-range.js'
+import { bindFirstFree, parseBind } from '../../../src/base/port-range.ts'
 
 describe('parseBind', () => {
   it.each([

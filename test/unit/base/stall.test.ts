@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { afterPendingReads } from '../../../src/base/stall.js'
+import { afterPendingReads } from '../../../src/base/stall.ts'
 
 /**
  * Simulates a timer that was due at 100 and fires at `firesAt`, followed by turns with the given durations and reads.

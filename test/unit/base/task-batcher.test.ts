@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { TaskBatcher } from '../../../src/base/task-batcher.js'
+import { TaskBatcher } from '../../../src/base/task-batcher.ts'
 
 /** Returns a batcher, and a function that starts the next turn of the event loop. */
 function setup() {

@@ -1,10 +1,10 @@
 /** Tests how the words of a command line become arguments and options, and the help that the same table yields. */
 import { expect, it } from 'vitest'
-import { flagOption, numberOption, parseCommandLine, textOption } from '../../../src/cli/arguments.js'
-import { runCommand } from '../../../src/cli/command-line.js'
-import { ALL_OPTIONS } from '../../../src/cli/command-table.js'
-import { VERSION } from '../../../src/node/version.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
+import { flagOption, numberOption, parseCommandLine, textOption } from '../../../src/cli/arguments.ts'
+import { runCommand } from '../../../src/cli/command-line.ts'
+import { ALL_OPTIONS } from '../../../src/cli/command-table.ts'
+import { VERSION } from '../../../src/node/version.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
 
 const parse = (line: string) => parseCommandLine(line.split(' '), ALL_OPTIONS)
 

@@ -1,12 +1,12 @@
 /** Tests the control methods of a node in virtual time, and the logic of the commands that use them. */
 import { afterEach, expect, it } from 'vitest'
-import { Emitter } from '../../../src/base/emitter.js'
-import { parseValue } from '../../../src/cli/commands/call.js'
-import { nextRotationStep } from '../../../src/cli/keys/rotation-plan.js'
-import type { ShoalNode } from '../../../src/index.js'
-import type { FaultBatch } from '../../../src/node/diagnostics/fault-log.js'
-import { runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { Emitter } from '../../../src/base/emitter.ts'
+import { parseValue } from '../../../src/cli/commands/call.ts'
+import { nextRotationStep } from '../../../src/cli/keys/rotation-plan.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import type { FaultBatch } from '../../../src/node/diagnostics/fault-log.ts'
+import { runOnce } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let network: TestNetwork
 

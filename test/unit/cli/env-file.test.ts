@@ -1,10 +1,10 @@
 /** Tests how the CLI reads `.env` files, in the forms in which people save and type them. */
 import { describe, expect, it } from 'vitest'
-import { runCommand } from '../../../src/cli/command-line.js'
-import { withEnvFiles } from '../../../src/cli/env-file.js'
-import type { Environment } from '../../../src/node/options/environment.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
-import { temporaryFile } from '../../support/temporary-file.js'
+import { runCommand } from '../../../src/cli/command-line.ts'
+import { withEnvFiles } from '../../../src/cli/env-file.ts'
+import type { Environment } from '../../../src/node/options/environment.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
 
 const KEY = Buffer.alloc(32, 7).toString('base64')
 const CLUSTER = 'SHOAL_CLUSTER=shop'

@@ -1,11 +1,11 @@
 /** Finds the steps that are easy to forget when a flag is added. `src/cli/README.md` lists the steps. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { keyOf } from '../../../src/cli/arguments.js'
-import { rejectLoadOptions } from '../../../src/cli/load/load-options.js'
-import { suggestFor } from '../../../src/cli/settings.js'
-import { entriesOf, helpOf, optionsInHelp } from '../../support/cli/help.js'
-import { projectFiles } from '../../support/project-files.js'
+import { keyOf } from '../../../src/cli/arguments.ts'
+import { rejectLoadOptions } from '../../../src/cli/load/load-options.ts'
+import { suggestFor } from '../../../src/cli/settings.ts'
+import { entriesOf, helpOf, optionsInHelp } from '../../support/cli/help.ts'
+import { projectFiles } from '../../support/project-files.ts'
 
 /** The options of `shoal bench` that apply without a method. */
 const WITHOUT_METHOD = ['--calls', '--join']

@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
-import { planLaunch } from '../../../src/cli/up/launch.js'
-import { temporaryFile } from '../../support/temporary-file.js'
+import { planLaunch } from '../../../src/cli/up/launch.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
 
 it.each([
   ['node web.js --port $PORT', 'exec node web.js --port 3000'],

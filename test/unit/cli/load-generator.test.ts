@@ -1,12 +1,12 @@
 /** The load test measures a simulated cluster whose true latencies, failures and stalls are known. Virtual time. */
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { LoadGenerator } from '../../../src/cli/load/load-generator.js'
-import { IN_FLIGHT_MAX, type LoadOptions, parseLoadOptions } from '../../../src/cli/load/load-options.js'
-import { createReport, exceededLimits, printReport } from '../../../src/cli/load/load-report.js'
-import { type Failure, LoadResults } from '../../../src/cli/load/load-results.js'
-import { defineService, method } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
+import { LoadGenerator } from '../../../src/cli/load/load-generator.ts'
+import { IN_FLIGHT_MAX, type LoadOptions, parseLoadOptions } from '../../../src/cli/load/load-options.ts'
+import { createReport, exceededLimits, printReport } from '../../../src/cli/load/load-report.ts'
+import { type Failure, LoadResults } from '../../../src/cli/load/load-results.ts'
+import { defineService, method } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
 
 interface Outcome {
   readonly node: string | undefined

@@ -1,6 +1,6 @@
 /** Which addresses `--local` considers. These functions open no socket. */
 import { expect, it } from 'vitest'
-import { listensAt, localBind, matchesName } from '../../../src/cli/local-node.js'
+import { listensAt, localBind, matchesName } from '../../../src/cli/local-node.ts'
 
 it.each([
   ['127.0.0.1:7946', undefined, true],

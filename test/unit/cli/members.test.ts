@@ -1,9 +1,9 @@
 /** Tests the sort order and the filters of the `members` command. */
 import { expect, it } from 'vitest'
-import { type MemberFilter, showMembers } from '../../../src/cli/commands/members.js'
-import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { goneMembers, memberNamed } from '../../support/cli/cli-fixtures.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
+import { type MemberFilter, showMembers } from '../../../src/cli/commands/members.ts'
+import type { ClusterClient } from '../../../src/client/cluster-client.ts'
+import { goneMembers, memberNamed } from '../../support/cli/cli-fixtures.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
 
 const members = [
   ...goneMembers(300),

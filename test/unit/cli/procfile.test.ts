@@ -1,7 +1,7 @@
 /** Tests how `shoal up` reads a Procfile, in the forms in which people save and type it. */
 import { expect, it } from 'vitest'
-import { type ProcfileEntry, readProcfile } from '../../../src/cli/up/procfile.js'
-import { temporaryFile } from '../../support/temporary-file.js'
+import { type ProcfileEntry, readProcfile } from '../../../src/cli/up/procfile.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
 
 const CLEAN = 'users: node users.js\nweb: node web.js --url http://localhost:80\nusers: node users.js\n'
 

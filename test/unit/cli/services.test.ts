@@ -1,8 +1,8 @@
 /** The output of `shoal services`. */
 import { describe, expect, test } from 'vitest'
-import { showServices } from '../../../src/cli/commands/services.js'
-import type { Screen } from '../../../src/cli/screen.js'
-import type { ClusterClient } from '../../../src/client/cluster-client.js'
+import { showServices } from '../../../src/cli/commands/services.ts'
+import type { Screen } from '../../../src/cli/screen.ts'
+import type { ClusterClient } from '../../../src/client/cluster-client.ts'
 
 function show(changes: readonly object[], { json = false, name = undefined as string | undefined } = {}): string[] {
   const common = {

@@ -1,9 +1,9 @@
 /** Tests how `top` and `ui` subscribe to the stats of a large cluster. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { RpcError } from '../../../src/base/errors.js'
-import { StatsBoard } from '../../../src/cli/stats-board.js'
-import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { memberNamed } from '../../support/cli/cli-fixtures.js'
+import { RpcError } from '../../../src/base/errors.ts'
+import { StatsBoard } from '../../../src/cli/stats-board.ts'
+import type { ClusterClient } from '../../../src/client/cluster-client.ts'
+import { memberNamed } from '../../support/cli/cli-fixtures.ts'
 
 const never = (): Promise<never> => new Promise(() => {})
 

@@ -2,12 +2,12 @@
 import { readFileSync } from 'node:fs'
 import { Temporal } from 'temporal-polyfill'
 import { describe, expect, it } from 'vitest'
-import { parseCommandLine, textOption } from '../../../src/cli/arguments.js'
-import { ALL_OPTIONS } from '../../../src/cli/command-table.js'
-import { resolveSettings } from '../../../src/cli/settings.js'
-import { formatDuration, formatTable, jsonLine, sanitize, truncate, widthOf } from '../../../src/cli/text.js'
-import { resolveOptions } from '../../../src/node/options/resolve-options.js'
-import { VERSION } from '../../../src/node/version.js'
+import { parseCommandLine, textOption } from '../../../src/cli/arguments.ts'
+import { ALL_OPTIONS } from '../../../src/cli/command-table.ts'
+import { resolveSettings } from '../../../src/cli/settings.ts'
+import { formatDuration, formatTable, jsonLine, sanitize, truncate, widthOf } from '../../../src/cli/text.ts'
+import { resolveOptions } from '../../../src/node/options/resolve-options.ts'
+import { VERSION } from '../../../src/node/version.ts'
 
 describe('terminal formatting', () => {
   it('escapes control characters in text and JSON', () => {

@@ -1,9 +1,9 @@
 /** Tests `top` on a terminal when the cluster stops responding. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { top } from '../../../src/cli/commands/top.js'
-import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { EMPTY_REPORT, memberNamed } from '../../support/cli/cli-fixtures.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
+import { top } from '../../../src/cli/commands/top.ts'
+import type { ClusterClient } from '../../../src/client/cluster-client.ts'
+import { EMPTY_REPORT, memberNamed } from '../../support/cli/cli-fixtures.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
 
 it('top keeps drawing its filtered rows with a warning while a poll hangs, and restores the screen on Ctrl-C', async () => {
   vi.useFakeTimers()

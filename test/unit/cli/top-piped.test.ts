@@ -1,9 +1,9 @@
 /** Tests how long `top` waits for the stats of a slow node when its output is piped. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { top } from '../../../src/cli/commands/top.js'
-import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { STATS as BASE_STATS, memberNamed } from '../../support/cli/cli-fixtures.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
+import { top } from '../../../src/cli/commands/top.ts'
+import type { ClusterClient } from '../../../src/client/cluster-client.ts'
+import { STATS as BASE_STATS, memberNamed } from '../../support/cli/cli-fixtures.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
 
 const STATS = { ...BASE_STATS, callsPerSecond: 7 }
 

@@ -1,9 +1,9 @@
 /** Tests the table that the `top` command renders. */
 import { expect, it } from 'vitest'
-import { renderTable } from '../../../src/cli/commands/top.js'
-import type { NodeRow } from '../../../src/cli/stats-board.js'
-import { widthOf } from '../../../src/cli/text.js'
-import { rowNamed, STATS } from '../../support/cli/cli-fixtures.js'
+import { renderTable } from '../../../src/cli/commands/top.ts'
+import type { NodeRow } from '../../../src/cli/stats-board.ts'
+import { widthOf } from '../../../src/cli/text.ts'
+import { rowNamed, STATS } from '../../support/cli/cli-fixtures.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 const textsOf = (rows: readonly NodeRow[], columns = 80, height = ALL): string[] =>

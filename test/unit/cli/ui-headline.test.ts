@@ -1,11 +1,11 @@
 /** Tests the findings, the errors and the restarts in the headline of `shoal ui`. */
 import { describe, expect, it } from 'vitest'
-import { renderMapTable } from '../../../src/cli/service-map/service-map-table.js'
-import type { PageView } from '../../../src/cli/ui/page-view.js'
-import { RecentProblems } from '../../../src/cli/ui/recent-problems.js'
-import { type Member, TAG_BOOT_ID } from '../../../src/membership/index.js'
-import { EMPTY_REPORT, instanceAt, memberNamed, pageOf, rowNamed } from '../../support/cli/cli-fixtures.js'
-import { mapOf, vertexOf } from '../../support/cli/map-fixtures.js'
+import { renderMapTable } from '../../../src/cli/service-map/service-map-table.ts'
+import type { PageView } from '../../../src/cli/ui/page-view.ts'
+import { RecentProblems } from '../../../src/cli/ui/recent-problems.ts'
+import { type Member, TAG_BOOT_ID } from '../../../src/membership/index.ts'
+import { EMPTY_REPORT, instanceAt, memberNamed, pageOf, rowNamed } from '../../support/cli/cli-fixtures.ts'
+import { mapOf, vertexOf } from '../../support/cli/map-fixtures.ts'
 
 /** The script of the page is JavaScript, which has no declarations. */
 const LABELS = '../../../src/cli/ui/script/map-labels.js'

@@ -1,10 +1,10 @@
 /** Tests what the view of `shoal ui` says about services that fail, stop, or can no longer be observed. */
 import { expect, it } from 'vitest'
-import { LostInstances } from '../../../src/cli/lost-instances.js'
-import type { TrafficRow } from '../../../src/cli/service-map/traffic-samples.js'
-import type { NodeRow } from '../../../src/cli/stats-board.js'
-import type { PageView } from '../../../src/cli/ui/page-view.js'
-import { instanceAt, memberNamed, pageOf, rowNamed } from '../../support/cli/cli-fixtures.js'
+import { LostInstances } from '../../../src/cli/lost-instances.ts'
+import type { TrafficRow } from '../../../src/cli/service-map/traffic-samples.ts'
+import type { NodeRow } from '../../../src/cli/stats-board.ts'
+import type { PageView } from '../../../src/cli/ui/page-view.ts'
+import { instanceAt, memberNamed, pageOf, rowNamed } from '../../support/cli/cli-fixtures.ts'
 
 const NO_TIME = { sumMs: 0, buckets: [] }
 

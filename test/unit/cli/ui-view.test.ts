@@ -1,12 +1,12 @@
 /** Tests the view that `shoal ui` builds for a cluster with problems. */
 import { expect, it } from 'vitest'
-import { LostInstances } from '../../../src/cli/lost-instances.js'
-import { parseStats, StatsBoard } from '../../../src/cli/stats-board.js'
-import { RecentProblems } from '../../../src/cli/ui/recent-problems.js'
-import type { ClusterClient } from '../../../src/client/cluster-client.js'
-import { TAG_BOOT_ID } from '../../../src/membership/index.js'
-import type { NodeReport } from '../../../src/node/diagnostics/report.js'
-import { RECENT_MS } from '../../../src/node/diagnostics/retention.js'
+import { LostInstances } from '../../../src/cli/lost-instances.ts'
+import { parseStats, StatsBoard } from '../../../src/cli/stats-board.ts'
+import { RecentProblems } from '../../../src/cli/ui/recent-problems.ts'
+import type { ClusterClient } from '../../../src/client/cluster-client.ts'
+import { TAG_BOOT_ID } from '../../../src/membership/index.ts'
+import type { NodeReport } from '../../../src/node/diagnostics/report.ts'
+import { RECENT_MS } from '../../../src/node/diagnostics/retention.ts'
 import {
   EMPTY_REPORT,
   goneMembers,
@@ -15,8 +15,8 @@ import {
   pageOf,
   rowNamed,
   STATS,
-} from '../../support/cli/cli-fixtures.js'
-import { until } from '../../support/until.js'
+} from '../../support/cli/cli-fixtures.ts'
+import { until } from '../../support/until.ts'
 
 /** `mail-1` dies at time 0, with the only instance of `mail` and one of the two instances of `users`. */
 function afterDeath(state: 'dead' | 'left' = 'dead') {

@@ -1,7 +1,7 @@
 /** Tests the usage errors of the CLI. */
 import { expect, it } from 'vitest'
-import { runCommand } from '../../../src/cli/command-line.js'
-import { recordingScreen } from '../../support/cli/recording-screen.js'
+import { runCommand } from '../../../src/cli/command-line.ts'
+import { recordingScreen } from '../../support/cli/recording-screen.ts'
 
 it('rejects invalid arguments with exit code 2 and a hint, without contacting the cluster', async () => {
   const refusals: [string[], string][] = [

@@ -1,7 +1,7 @@
 /** What a client has in common with a node besides stubs: `waitForServices`, `logger` and the debug profile. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { defineService, type Logger, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { defineService, type Logger, method, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const METHODS = { pay: method<[], string>() }
 const Bank = defineService('bank', { version: '1.0.0' }, METHODS)

@@ -1,13 +1,13 @@
 /** The rules of a client that need no cluster. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { systemClock } from '../../../src/base/clock.js'
-import { connectClient } from '../../../src/cli/connect-client.js'
-import { resolveSettings } from '../../../src/cli/settings.js'
-import { ClientCalls } from '../../../src/client/client-calls.js'
-import { readWelcome } from '../../../src/rpc/channel/caller/requests.js'
-import { FrameKind, OWN_FEATURES } from '../../../src/rpc/wire/frame.js'
-import { encodeWelcome, PROTOCOL_MAX } from '../../../src/rpc/wire/hello.js'
-import { bodyOf } from '../../support/rpc/scripted-callee.js'
+import { systemClock } from '../../../src/base/clock.ts'
+import { connectClient } from '../../../src/cli/connect-client.ts'
+import { resolveSettings } from '../../../src/cli/settings.ts'
+import { ClientCalls } from '../../../src/client/client-calls.ts'
+import { readWelcome } from '../../../src/rpc/channel/caller/requests.ts'
+import { FrameKind, OWN_FEATURES } from '../../../src/rpc/wire/frame.ts'
+import { encodeWelcome, PROTOCOL_MAX } from '../../../src/rpc/wire/hello.ts'
+import { bodyOf } from '../../support/rpc/scripted-callee.ts'
 
 it('rejects an empty --via instead of using the seeds', async () => {
   const settings = resolveSettings({ via: [''] }, {})

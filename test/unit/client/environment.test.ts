@@ -1,7 +1,7 @@
 /** The variables that `createClient` reads. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { createClient } from '../../../src/index.js'
-import { TestNodes } from '../../support/nodes/test-nodes.js'
+import { createClient } from '../../../src/index.ts'
+import { TestNodes } from '../../support/nodes/test-nodes.ts'
 
 it('a client refuses an unknown SHOAL_PROFILE, and names the variable', async () => {
   const nodes = new TestNodes()

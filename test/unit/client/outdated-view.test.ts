@@ -1,8 +1,8 @@
 /** A client gets the answers that a member gets, although its view of the cluster may be outdated. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { z } from 'zod'
-import { type Client, defineService, method, RpcError, type ShoalNode, type StubOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import { type Client, defineService, method, RpcError, type ShoalNode, type StubOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
 
 interface Shop {
   who(): string

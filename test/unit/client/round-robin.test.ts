@@ -1,7 +1,7 @@
 /** The instance at which the `round-robin` policy starts. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { type Client, defineService, method, type StubOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { type Client, defineService, method, type StubOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const Reports = defineService(
   'reports',

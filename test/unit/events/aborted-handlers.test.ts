@@ -1,7 +1,7 @@
 /** Event handlers whose signal is aborted by their timeout or by a drain. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, type DeadLetter, defineService, event, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { currentCall, type DeadLetter, defineService, event, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 

@@ -1,8 +1,8 @@
 /** `GROUP_BEHIND` distinguishes a backlog that keeps growing from one that fluctuates. Virtual time. */
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { isShoalError } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { isShoalError } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 /** Publishes to a group that handles two events a second, and returns the minutes in which faults were emitted. */
 async function faultMinutes(

@@ -1,11 +1,11 @@
 /** Whatever happens to events and Socket.IO messages, the memory budget of every node returns to zero. */
 import { afterEach, expect, it, vi } from 'vitest'
-import { budgetOf } from '../../../src/base/memory-budget.js'
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { SocketIoServers } from '../../support/add-ons/socket-io-servers.js'
-import { assumeHeapLimit } from '../../support/heap-limit.js'
+import { budgetOf } from '../../../src/base/memory-budget.ts'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { SocketIoServers } from '../../support/add-ons/socket-io-servers.ts'
+import { assumeHeapLimit } from '../../support/heap-limit.ts'
 
 afterEach(() => void vi.unstubAllEnvs())
 

@@ -1,7 +1,7 @@
 /** Which data a subscriber receives if the publisher changes its value after `publish`. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { defineService, event, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { defineService, event, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 class Order {
   state = 'published'

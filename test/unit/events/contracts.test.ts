@@ -1,9 +1,9 @@
 /** What the contract of an event adds, in virtual time: the groups that it needs, and validation by subscribers. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { type DeadLetter, defineService, event, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { rejection } from '../../support/nodes/test-nodes.js'
+import { type DeadLetter, defineService, event, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { rejection } from '../../support/nodes/test-nodes.ts'
 
 let net: TestNetwork
 let shop: ShoalNode

@@ -2,10 +2,10 @@
 import { deserialize, serialize } from 'node:v8'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
-import { budgetOf } from '../../../src/base/memory-budget.js'
-import { defineService, event, type ShoalNode, type SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
-import { assumeHeapLimit } from '../../support/heap-limit.js'
+import { budgetOf } from '../../../src/base/memory-budget.ts'
+import { defineService, event, type ShoalNode, type SubscribeOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
+import { assumeHeapLimit } from '../../support/heap-limit.ts'
 
 declare const Temporal: { PlainDate: { from(text: string): object } }
 

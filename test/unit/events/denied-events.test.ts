@@ -1,7 +1,7 @@
 /** Events that the `authorize` hook of a group's members denies. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { DeadLetter, ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { DeadLetter, ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 type Options = NonNullable<Parameters<TestNetwork['node']>[0]>
 

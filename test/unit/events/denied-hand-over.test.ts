@@ -1,7 +1,7 @@
 /** A hand-over to nodes whose `authorize` hook denies some of the events, in virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { defineService, event } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { defineService, event } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const { due } = defineService('invoices', { version: '1.0.0' }, { due: event<number>({ groups: ['billing'] }) }).events
 let net: TestNetwork

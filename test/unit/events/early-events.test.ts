@@ -1,7 +1,7 @@
 /** The events that a node publishes before it has discovered their subscribers. Virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { isShoalError, type NodeOptions, type ShoalNode, type SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { isShoalError, type NodeOptions, type ShoalNode, type SubscribeOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const MAILER = { group: 'mailer', retries: 3 }
 

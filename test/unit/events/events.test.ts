@@ -4,9 +4,9 @@
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { currentCall, defineService, event, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { rejection } from '../../support/nodes/test-nodes.js'
+import { currentCall, defineService, event, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { rejection } from '../../support/nodes/test-nodes.ts'
 
 let net: TestNetwork
 let a: ShoalNode

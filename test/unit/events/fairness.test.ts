@@ -1,7 +1,7 @@
 /** Publishers that share a busy consumer group, in virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let mailer: ShoalNode

@@ -1,8 +1,8 @@
 /** The limits for events in a container that is smaller than the heap limit. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import type { ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type Container, simulateContainer } from '../../support/observability/container.js'
+import type { ShoalNode, SubscribeOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { type Container, simulateContainer } from '../../support/observability/container.ts'
 
 const FULL = { usedMib: 250, reportedMib: 256 }
 const ROOMY = { usedMib: 100, reportedMib: 256 }

@@ -1,11 +1,11 @@
 /** The backlog of one consumer group does not stop the events of other groups. */
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { HeldBudget } from '../../../src/events/groups/held-budget.js'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { newBudget } from '../../support/budgets.js'
-import { rejection } from '../../support/nodes/test-nodes.js'
+import { HeldBudget } from '../../../src/events/groups/held-budget.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { newBudget } from '../../support/budgets.ts'
+import { rejection } from '../../support/nodes/test-nodes.ts'
 
 const DOCUMENT = new Uint8Array(1_000_000)
 

@@ -1,6 +1,6 @@
 /** The hand-over of events at the size limits, which needs too much memory for the fast suite. */
 import { expect, it } from 'vitest'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 it('a leaving publisher spreads the largest events over several nodes if one node reaches its limit', async () => {
   await using net = createTestNetwork()

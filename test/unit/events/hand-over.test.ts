@@ -1,8 +1,8 @@
 /** What happens to held events when their node leaves or gives them up, in virtual time: hand-over and dead letters. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, type DeadLetter, type EventDelivery, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
-import { rejection } from '../../support/nodes/test-nodes.js'
+import { currentCall, type DeadLetter, type EventDelivery, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
+import { rejection } from '../../support/nodes/test-nodes.ts'
 
 let net: TestNetwork
 let shop: ShoalNode

@@ -1,13 +1,13 @@
 /** The limits of a publisher's pending, queued and held events for a given heap limit. */
 
 import { expect, it, onTestFinished } from 'vitest'
-import { systemClock } from '../../../src/base/clock.js'
-import { Deadlines } from '../../../src/base/deadlines.js'
-import { Backlogs } from '../../../src/events/backlogs/backlogs.js'
-import { UnresponsiveNodes } from '../../../src/events/backlogs/unresponsive-nodes.js'
-import type { StoredEvent } from '../../../src/events/delivery.js'
-import { HeldBudget } from '../../../src/events/groups/held-budget.js'
-import { newBudget } from '../../support/budgets.js'
+import { systemClock } from '../../../src/base/clock.ts'
+import { Deadlines } from '../../../src/base/deadlines.ts'
+import { Backlogs } from '../../../src/events/backlogs/backlogs.ts'
+import { UnresponsiveNodes } from '../../../src/events/backlogs/unresponsive-nodes.ts'
+import type { StoredEvent } from '../../../src/events/delivery.ts'
+import { HeldBudget } from '../../../src/events/groups/held-budget.ts'
+import { newBudget } from '../../support/budgets.ts'
 
 const MIB = 1024 * 1024
 const never = new Promise<never>(() => {})

@@ -1,6 +1,6 @@
 /** The result of `publish` when the publisher's own node needs over a second to accept a burst of events. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 

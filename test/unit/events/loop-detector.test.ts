@@ -1,7 +1,7 @@
 /** The table of event names for which a loop has been reported. */
 import { expect, it } from 'vitest'
-import { LoopDetector } from '../../../src/events/diagnostics/loop-detector.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { LoopDetector } from '../../../src/events/diagnostics/loop-detector.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 it('reports loops for 100 event names, and reports a new name an hour after the table has filled', async () => {
   await using net = createTestNetwork()

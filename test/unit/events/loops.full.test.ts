@@ -1,8 +1,8 @@
 /** Event handlers that publish events: the cases that need thousands of events. */
 import { setImmediate as turn } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let a: ShoalNode

@@ -1,7 +1,7 @@
 /** Events whose handlers publish events themselves, on one node and between several, in virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { currentCall, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let a: ShoalNode

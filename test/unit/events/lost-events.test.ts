@@ -1,7 +1,7 @@
 /** Events for subscribers that a publisher no longer lists, and the summaries of EVENT_LOST faults. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { isShoalError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let shop: ShoalNode

@@ -1,9 +1,9 @@
 /** A node that subscribes to many names one by one. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { relayOf } from '../../../src/base/event-relay.js'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { countAnnouncedEntries } from '../../support/nodes/announced-entries.js'
+import { relayOf } from '../../../src/base/event-relay.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { countAnnouncedEntries } from '../../support/nodes/announced-entries.ts'
 
 let net: TestNetwork
 let web: ShoalNode

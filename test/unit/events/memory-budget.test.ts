@@ -1,9 +1,9 @@
 /** Events whose handlers, dead letters or subscriptions reach a limit. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { budgetOf } from '../../../src/base/memory-budget.js'
-import { defineService, event, type ShoalNode, type SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { assumeHeapLimit } from '../../support/heap-limit.js'
+import { budgetOf } from '../../../src/base/memory-budget.ts'
+import { defineService, event, type ShoalNode, type SubscribeOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { assumeHeapLimit } from '../../support/heap-limit.ts'
 
 /** With a heap limit of 4 MiB, the handlers of one subscriber can hold about 45 of these. */
 const text = 'a'.repeat(50_000)

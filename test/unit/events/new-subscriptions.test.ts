@@ -1,9 +1,9 @@
 /** An event that follows from a call reaches the caller's earlier subscription exactly once, or is counted as lost. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { currentCall, isShoalError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { checkLogins, simulateLogins } from '../../sim/events/new-subscriptions.js'
-import { itInFullSuite } from '../../support/suite-size.js'
+import { currentCall, isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { checkLogins, simulateLogins } from '../../sim/events/new-subscriptions.ts'
+import { itInFullSuite } from '../../support/suite-size.ts'
 
 itInFullSuite('no new subscription misses an event silently or receives it twice', async () => {
   const history = await simulateLogins(1)

@@ -1,8 +1,8 @@
 /** Validation of event names and patterns, and pattern matching. */
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { eventNameProblem, patternProblem } from '../../../src/events/event-name.js'
-import { PatternTree } from '../../../src/events/subscriptions/pattern-tree.js'
+import { eventNameProblem, patternProblem } from '../../../src/events/event-name.ts'
+import { PatternTree } from '../../../src/events/subscriptions/pattern-tree.ts'
 
 /** A reference implementation of pattern matching, as a regular expression. */
 function matches(pattern: string, name: string): boolean {

@@ -1,8 +1,8 @@
 /** When `publish` rejects, no subscriber has received the event. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { OutgoingMiddleware, ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { rejection } from '../../support/nodes/test-nodes.js'
+import type { OutgoingMiddleware, ShoalNode, SubscribeOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { rejection } from '../../support/nodes/test-nodes.ts'
 
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024 + 64 * 1024
 

@@ -1,6 +1,6 @@
 /** The cluster of the redelivery tests: the publisher `shop`, and the nodes `b` and `c` for its subscribers. */
-import type { EventDelivery, ShoalNode, SubscribeOptions } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { EventDelivery, ShoalNode, SubscribeOptions } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 export const MAILER: SubscribeOptions = { group: 'mailer', retries: 3 }
 

@@ -1,7 +1,7 @@
 /** Redelivery to consumer groups with `retries`: the cases that need thousands of events or many virtual minutes. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { rejection } from '../../support/nodes/test-nodes.js'
-import { attempts, b, c, counts, faults, MAILER, mailer, net, shop, startShop } from './retries-scene.js'
+import { rejection } from '../../support/nodes/test-nodes.ts'
+import { attempts, b, c, counts, faults, MAILER, mailer, net, shop, startShop } from './retries-scene.ts'
 
 beforeEach(startShop)
 afterEach(() => net.close())

@@ -1,9 +1,9 @@
 /** Redelivery to consumer groups with `retries`, in virtual time: each event is handled even if single members fail. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { rejection } from '../../support/nodes/test-nodes.js'
-import { cases, itInFullSuite } from '../../support/suite-size.js'
-import { attempts, b, c, counts, faults, MAILER, mailer, net, shop, startShop } from './retries-scene.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { rejection } from '../../support/nodes/test-nodes.ts'
+import { cases, itInFullSuite } from '../../support/suite-size.ts'
+import { attempts, b, c, counts, faults, MAILER, mailer, net, shop, startShop } from './retries-scene.ts'
 
 beforeEach(startShop)
 afterEach(() => net.close())

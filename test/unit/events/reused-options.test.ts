@@ -1,8 +1,8 @@
 /** `publish` and `subscribe` use their options as they were given, even if the caller reuses the objects at once. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
-import { currentCall, defineService, event, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { currentCall, defineService, event, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
 const TENANTS = Array.from({ length: 16 }, (_, index) => `tenant-${index}`)

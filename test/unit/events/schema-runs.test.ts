@@ -1,8 +1,8 @@
 /** How often the schema of an event runs, in virtual time. */
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, event } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { defineService, event } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 it.each([
   ['only in publish by default', false, { shop: 3, ledger: 0 }],

@@ -1,7 +1,7 @@
 /** A loop that publishes many events without awaiting them. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { assumeHeapLimit } from '../../support/heap-limit.js'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { assumeHeapLimit } from '../../support/heap-limit.ts'
 
 // A `publish` that is still pending when the loop ends retains its async frames, which take more heap than its event.
 it.each([

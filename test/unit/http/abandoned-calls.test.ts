@@ -1,7 +1,7 @@
 /** What happens to a handler, and to the work that it starts, when its HTTP client leaves. In virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
+import { createGateway } from '../../../src/http/index.ts'
 import {
   type CallContext,
   currentCall,
@@ -10,9 +10,9 @@ import {
   RpcError,
   type ShoalNode,
   stream,
-} from '../../../src/index.js'
-import { keyedState, memoryStore } from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+} from '../../../src/index.ts'
+import { keyedState, memoryStore } from '../../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const VERSION = { version: '1.0.0' }
 const input = z.void()

@@ -1,9 +1,9 @@
 /** What the server and the client each learn of a failed request, and how a long `tracestate` is truncated. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.js'
-import { type Contract, currentCall, defineService, isShoalError, method, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createGateway, type GatewayOptions, setResponse } from '../../../src/http/index.ts'
+import { type Contract, currentCall, defineService, isShoalError, method, stream } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 beforeEach(() => {

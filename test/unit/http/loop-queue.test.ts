@@ -1,9 +1,9 @@
 /** Load shedding at the gateway for CPU-bound services in its own process. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { createGateway } from '../../../src/http/index.js'
-import { LoopQueue } from '../../../src/http/loop-queue.js'
-import { createNode, defineService, method } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { LoopQueue } from '../../../src/http/loop-queue.ts'
+import { createNode, defineService, method } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 const TIMEOUT_MS = 500
 

@@ -4,7 +4,7 @@ import * as v from 'valibot'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
-import { createGateway, type GatewayOptions } from '../../../src/http/index.js'
+import { createGateway, type GatewayOptions } from '../../../src/http/index.ts'
 import {
   type Contract,
   currentCall,
@@ -14,9 +14,9 @@ import {
   type ShoalNode,
   type StandardSchemaV1,
   stream,
-} from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { json } from '../../support/http/http-shop.js'
+} from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { json } from '../../support/http/http-shop.ts'
 
 declare const Temporal: { Instant: new (nanoseconds: bigint) => object }
 

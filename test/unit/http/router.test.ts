@@ -1,10 +1,10 @@
 /** The work that the router does for a request. The tests count reads instead of measuring time. */
 import { expect, it } from 'vitest'
-import type { Inbound } from '../../../src/http/adapters/inbound.js'
-import type { ServedRoute } from '../../../src/http/provider-check.js'
-import type { Reply } from '../../../src/http/responses/replies.js'
-import { createRouter } from '../../../src/http/router.js'
-import { segmentsOf } from '../../../src/http/routes.js'
+import type { Inbound } from '../../../src/http/adapters/inbound.ts'
+import type { ServedRoute } from '../../../src/http/provider-check.ts'
+import type { Reply } from '../../../src/http/responses/replies.ts'
+import { createRouter } from '../../../src/http/router.ts'
+import { segmentsOf } from '../../../src/http/routes.ts'
 
 /** Returns a function that sends a request. The body of a routed request is the text of its route. */
 function routerOf(texts: readonly string[], { onRead = () => {}, document = {} } = {}) {

@@ -5,17 +5,17 @@ import { Temporal as Polyfill } from 'temporal-polyfill/implementation'
 import * as v from 'valibot'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../src/http/index.js'
-import { checkParsedJson } from '../../../src/http/input/json-body.js'
-import { jsonSchemaOf } from '../../../src/http/json-schema.js'
-import { defineService, method, type ShoalNode, type StandardSchemaV1, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { checkParsedJson } from '../../../src/http/input/json-body.ts'
+import { jsonSchemaOf } from '../../../src/http/json-schema.ts'
+import { defineService, method, type ShoalNode, type StandardSchemaV1, stream } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 import {
   describeTemporal,
   TEMPORAL_KINDS,
   TEMPORAL_TEXTS,
   type TemporalKind,
-} from '../../support/rpc/temporal-values.js'
+} from '../../support/rpc/temporal-values.ts'
 
 const { Instant: INSTANT, PlainDate: DAY } = TEMPORAL_TEXTS
 const day = Temporal.PlainDate.from(DAY)

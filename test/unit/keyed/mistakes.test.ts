@@ -1,9 +1,9 @@
 /** `shoal/keyed` answers each mistake of its user with the value and the remedy. Virtual time. */
 import { runInNewContext } from 'node:vm'
 import { beforeEach, expect, it, vi } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore } from '../../../src/keyed/index.js'
-import { append, KeyedScene, type List, Lists } from '../../support/add-ons/keyed-scene.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore } from '../../../src/keyed/index.ts'
+import { append, KeyedScene, type List, Lists } from '../../support/add-ons/keyed-scene.ts'
 
 let scene: KeyedScene
 let net: KeyedScene['net']

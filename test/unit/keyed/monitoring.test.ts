@@ -1,7 +1,7 @@
 /** The metrics and faults of `shoal/keyed`. Virtual time. */
 import { beforeEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { outcomeOf } from '../../support/add-ons/keyed-scene.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { outcomeOf } from '../../support/add-ons/keyed-scene.ts'
 import {
   fail,
   type Handler,
@@ -9,7 +9,7 @@ import {
   KeyedStoreScene,
   MAIL_DUE,
   removeMail,
-} from '../../support/add-ons/keyed-store-scene.js'
+} from '../../support/add-ons/keyed-store-scene.ts'
 
 let scene: KeyedStoreScene
 let net: KeyedStoreScene['net']

@@ -1,7 +1,7 @@
 /** Each wrong option, time, key or row gets an error with the remedy. Virtual time. */
 import { beforeEach, expect, it } from 'vitest'
-import { withAlarms } from '../../../src/keyed/index.js'
-import { fail, KeyedStoreScene, type Lot, removeMail } from '../../support/add-ons/keyed-store-scene.js'
+import { withAlarms } from '../../../src/keyed/index.ts'
+import { fail, KeyedStoreScene, type Lot, removeMail } from '../../support/add-ons/keyed-store-scene.ts'
 
 let scene: KeyedStoreScene
 let net: KeyedStoreScene['net']

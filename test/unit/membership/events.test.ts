@@ -1,9 +1,9 @@
 /** The conditions under which each member event fires, and the order of events. */
 import { describe, expect, it } from 'vitest'
-import { utf8Encode } from '../../../src/base/bytes.js'
-import { WIRE_STATE } from '../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../src/membership/wire/tags.js'
-import { SwimHarness } from '../../support/membership/swim-harness.js'
+import { utf8Encode } from '../../../src/base/bytes.ts'
+import { WIRE_STATE } from '../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../src/membership/wire/tags.ts'
+import { SwimHarness } from '../../support/membership/swim-harness.ts'
 
 const ELSEWHERE = { addr: Uint8Array.of(10, 9, 9, 9) }
 const meta = (boot: string) => ({ meta: encodeTags({ _b: boot }) })

@@ -1,9 +1,9 @@
 /** A flood of forged alive messages fills the member table only to its limit, and never evicts a verified member. */
 import { expect, it } from 'vitest'
-import type { SwimConfig } from '../../../src/membership/core/config.js'
-import { encodeCompound } from '../../../src/membership/wire/compound.js'
-import { encodeMessage } from '../../../src/membership/wire/encode.js'
-import { SwimHarness } from '../../support/membership/swim-harness.js'
+import type { SwimConfig } from '../../../src/membership/core/config.ts'
+import { encodeCompound } from '../../../src/membership/wire/compound.ts'
+import { encodeMessage } from '../../../src/membership/wire/encode.ts'
+import { SwimHarness } from '../../support/membership/swim-harness.ts'
 
 const REAL = ['a', 'b', 'c', 'd']
 

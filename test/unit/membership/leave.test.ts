@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { utf8Encode } from '../../../src/base/bytes.js'
-import { SwimHarness } from '../../support/membership/swim-harness.js'
+import { utf8Encode } from '../../../src/base/bytes.ts'
+import { SwimHarness } from '../../support/membership/swim-harness.ts'
 
 function leave(h: SwimHarness): void {
   h.swim.leave(h.now)

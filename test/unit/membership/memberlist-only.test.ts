@@ -1,9 +1,9 @@
 /** The extensions that are disabled in the model of memberlist which the benchmark uses. */
 import { expect, it } from 'vitest'
-import { suspicionLimits } from '../../../src/membership/state/suspicion.js'
-import type { PacketMessage } from '../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../src/membership/wire/tags.js'
-import { SwimHarness } from '../../support/membership/swim-harness.js'
+import { suspicionLimits } from '../../../src/membership/state/suspicion.ts'
+import type { PacketMessage } from '../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../src/membership/wire/tags.ts'
+import { SwimHarness } from '../../support/membership/swim-harness.ts'
 
 const QUIET = { pushPullIntervalMs: 1e9, burstPacketsPerSecond: 0, probeIntervalMs: 1_000 }
 

@@ -1,6 +1,6 @@
 /** The time between a leave and a rejoin is no stall of the event loop. */
 import { expect, it, onTestFinished } from 'vitest'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 it('a node that rejoins after a minute reports no stall or lag, and keeps its health score', async () => {
   const net = createTestNetwork({ seed: 1, latencyMs: 1 })

@@ -1,11 +1,11 @@
 /** The driver does not count a stall of its own process against the member that it is probing. Runs in virtual time. */
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { Membership } from '../../../src/membership/index.js'
-import { MemoryHost } from '../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import { Membership } from '../../../src/membership/index.ts'
+import { MemoryHost } from '../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../src/testing/virtual-time.ts'
 
 it('a node that stalls during a probe suspects nobody, and its local health score rises', async () => {
   const pace = new VirtualTime()

@@ -1,14 +1,14 @@
 /** The fault `STALLED` reports single pauses and sustained event-loop lag separately. */
 import { expect, it } from 'vitest'
-import type { Clock } from '../../../src/base/clock.js'
-import { isShoalError } from '../../../src/base/errors.js'
-import { seededRandom } from '../../../src/base/random.js'
-import { faultOf } from '../../../src/membership/fault.js'
-import { startNode } from '../../../src/node/create-node.js'
-import { MemoryHost } from '../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import type { Clock } from '../../../src/base/clock.ts'
+import { isShoalError } from '../../../src/base/errors.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import { faultOf } from '../../../src/membership/fault.ts'
+import { startNode } from '../../../src/node/create-node.ts'
+import { MemoryHost } from '../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../src/testing/virtual-time.ts'
 
 /** A turn of the event loop may take this long before it counts as delayed. */
 const TOLERANCE_MS = 5

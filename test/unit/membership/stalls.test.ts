@@ -1,14 +1,14 @@
 /** A stall is reported afterwards, and does not make timeouts expire that the process had no chance to meet. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { Clock } from '../../../src/base/clock.js'
-import { seededRandom } from '../../../src/base/random.js'
-import { isShoalError, type ShoalNode } from '../../../src/index.js'
-import { startNode } from '../../../src/node/create-node.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { MemoryHost } from '../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import type { Clock } from '../../../src/base/clock.ts'
+import { seededRandom } from '../../../src/base/random.ts'
+import { isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { startNode } from '../../../src/node/create-node.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { MemoryHost } from '../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../src/testing/virtual-time.ts'
 
 let pace: VirtualTime
 let network: MemoryNetwork

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { SwimHarness } from '../../support/membership/swim-harness.js'
+import { SwimHarness } from '../../support/membership/swim-harness.ts'
 
 /** A node that suspects `b` and has finished gossiping the suspicion. */
 function suspecting(): SwimHarness {

@@ -1,8 +1,8 @@
 /** Tests that deliberate operations do not trigger the alert rules of `examples/monitoring`, while real outages do. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { parseMetrics, type Sample } from '../../support/observability/prometheus.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { parseMetrics, type Sample } from '../../support/observability/prometheus.ts'
 
 let net: TestNetwork
 let web: ShoalNode

@@ -1,10 +1,10 @@
 /** Tests that the metrics and stats of a node distinguish the errors that a contract lists from failures. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/stats-service.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { parseMetrics } from '../../support/observability/prometheus.js'
+import { defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/stats-service.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { parseMetrics } from '../../support/observability/prometheus.ts'
 
 const Lots = defineService(
   'lots',

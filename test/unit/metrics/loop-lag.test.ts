@@ -1,7 +1,7 @@
 /** The event loop lag that the metrics report. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { type Clock, systemClock } from '../../../src/base/clock.js'
-import { RecentLag } from '../../../src/metrics/loop-lag.js'
+import { type Clock, systemClock } from '../../../src/base/clock.ts'
+import { RecentLag } from '../../../src/metrics/loop-lag.ts'
 
 function start() {
   vi.useFakeTimers()

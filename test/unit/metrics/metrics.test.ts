@@ -2,10 +2,10 @@
 import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus'
 import { type CollectionResult, MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import type { Metric, ShoalNode } from '../../../src/index.js'
-import { INSTRUMENTS, prometheusName } from '../../../src/metrics/instruments.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { type Families, parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
+import type { Metric, ShoalNode } from '../../../src/index.ts'
+import { INSTRUMENTS, prometheusName } from '../../../src/metrics/instruments.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { type Families, parseMetrics, sampleValue } from '../../support/observability/prometheus.ts'
 
 class ManualReader extends MetricReader {
   protected override async onShutdown(): Promise<void> {}

@@ -3,10 +3,10 @@ import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, method, type ShoalNode } from '../../../src/index.js'
-import { keepOne } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { RecordedSpans } from '../../support/observability/recorded-spans.js'
+import { defineService, method, type ShoalNode } from '../../../src/index.ts'
+import { keepOne } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { RecordedSpans } from '../../support/observability/recorded-spans.ts'
 
 const recorded = new RecordedSpans()
 const { tracer } = recorded

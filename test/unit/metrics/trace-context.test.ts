@@ -19,9 +19,9 @@ import {
 } from '@opentelemetry/core'
 import { AlwaysOffSampler, SamplingDecision, TracerProvider } from '@opentelemetry/sdk-trace'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { RecordedSpans } from '../../support/observability/recorded-spans.js'
+import { currentCall, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { RecordedSpans } from '../../support/observability/recorded-spans.ts'
 
 const recorded = new RecordedSpans()
 const { tracer } = recorded

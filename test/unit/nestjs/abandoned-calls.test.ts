@@ -12,9 +12,9 @@ import {
   VirtualTimeScheduler,
 } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { type CallContext, currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.js'
-import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { type CallContext, currentCall, defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
+import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const VERSION = { version: '1.0.0' }
 const Back = defineService('back', VERSION, {

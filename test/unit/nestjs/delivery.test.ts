@@ -4,10 +4,10 @@ import { ConflictException, Logger } from '@nestjs/common'
 import { RpcException } from '@nestjs/microservices'
 import { concat, finalize, firstValueFrom, lastValueFrom, NEVER, of, throwError } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { invoice, types } from '../../support/rpc/application-types.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { ShoalClient, type ShoalContext, ShoalServer } from '../../../src/nestjs/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { invoice, types } from '../../support/rpc/application-types.ts'
 
 interface Entry {
   pattern?: string

@@ -1,7 +1,7 @@
 /** The limit on the stopped services that a Nest client remembers. */
 import { expect, it } from 'vitest'
-import type { Instance, ShoalNode } from '../../../src/index.js'
-import { HandlerFinder, STOPPED_SERVICES_MAX } from '../../../src/nestjs/handler-finder.js'
+import type { Instance, ShoalNode } from '../../../src/index.ts'
+import { HandlerFinder, STOPPED_SERVICES_MAX } from '../../../src/nestjs/handler-finder.ts'
 
 const emptyCluster = { getInstances: () => [] } as unknown as ShoalNode
 

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { ShoalServer } from '../../../src/nestjs/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { countAnnouncedEntries } from '../../support/nodes/announced-entries.js'
+import { ShoalServer } from '../../../src/nestjs/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { countAnnouncedEntries } from '../../support/nodes/announced-entries.ts'
 
 it('a server announces the subscriptions of all its event handlers in one list', async () => {
   const net = createTestNetwork({ latencyMs: 1 })

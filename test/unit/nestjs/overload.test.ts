@@ -1,11 +1,11 @@
 /** Load shedding and latency of Nest requests, in virtual time. */
 import { concat, NEVER, Subject } from 'rxjs'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { defineService, type ShoalNode, stream } from '../../../src/index.js'
-import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.js'
-import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/node-stats.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { itInFullSuite } from '../../support/suite-size.js'
+import { defineService, type ShoalNode, stream } from '../../../src/index.ts'
+import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.ts'
+import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/node-stats.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { itInFullSuite } from '../../support/suite-size.ts'
 
 let net: TestNetwork
 let node: ShoalNode

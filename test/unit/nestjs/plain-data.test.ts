@@ -1,6 +1,6 @@
 import { Temporal } from 'temporal-polyfill'
 import { expect, it } from 'vitest'
-import { plainData } from '../../../src/nestjs/plain-data.js'
+import { plainData } from '../../../src/nestjs/plain-data.ts'
 
 it('copies a key named __proto__ as data, without changing the prototype of the copy', () => {
   const text = '{"__proto__":{"isAdmin":true},"id":1}'

@@ -1,8 +1,8 @@
 /** Which payloads of an `RpcException` refuse a call. */
 import { expect, it } from 'vitest'
-import { RpcError as InternalRpcError } from '../../../src/base/errors.js'
-import { toProviderError } from '../../../src/nestjs/nest-failure.js'
-import { tryRefusal } from '../../../src/rpc/serving/handler-errors.js'
+import { RpcError as InternalRpcError } from '../../../src/base/errors.ts'
+import { toProviderError } from '../../../src/nestjs/nest-failure.ts'
+import { tryRefusal } from '../../../src/rpc/serving/handler-errors.ts'
 
 it('a plain object that the handler wrote refuses the call', () => {
   const payload = { code: 'OVERLOADED', executed: 'no', message: 'too many requests' }

@@ -1,7 +1,7 @@
 /** The members of a node that libraries build on: `clock`, `bootIdOf` and `onLeave`. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { Member, ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { Member, ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const never = new Promise<never>(() => {})
 let net: TestNetwork

@@ -1,7 +1,7 @@
 /** Faults with the same code differ in their `reason`. The types and `test/docs/reference.test.ts` keep the list complete. */
 import { afterEach, expect, it } from 'vitest'
-import { isShoalError, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { isShoalError, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 afterEach(() => net.close())

@@ -1,8 +1,8 @@
 /** Compares `getNodes` and `getInstances` for an affinity key with the routing of calls. Virtual time. */
 import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
-import { defineService, method, type Registration, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { defineService, method, type Registration, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 type Key = string | number | bigint
 type Versions = 'any' | 'major' | 'compatible'

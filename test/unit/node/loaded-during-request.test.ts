@@ -4,7 +4,7 @@ import { afterAll, expect, it, vi } from 'vitest'
 
 const tenant = new AsyncLocalStorage<string>()
 vi.resetModules()
-const { createTestNetwork } = await tenant.run('importer', () => import('../../../src/testing/index.js'))
+const { createTestNetwork } = await tenant.run('importer', () => import('../../../src/testing/index.ts'))
 
 afterAll(() => {
   tenant.disable()

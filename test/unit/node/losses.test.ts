@@ -1,9 +1,9 @@
 /** A node reports the one-way calls and event handlers that it loses, and nothing else. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import type { RemoteAttempt } from '../../../src/rpc/channel/caller/attempt.js'
-import { SentOneWayCalls } from '../../../src/rpc/channel/caller/sent-calls.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import type { RemoteAttempt } from '../../../src/rpc/channel/caller/attempt.ts'
+import { SentOneWayCalls } from '../../../src/rpc/channel/caller/sent-calls.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let faults: Error[]

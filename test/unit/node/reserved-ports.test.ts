@@ -4,14 +4,14 @@
  */
 import type { ListenOptions } from 'node:net'
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import type { Sockets } from '../../../src/base/runtime.js'
-import type { NodeOptions } from '../../../src/index.js'
-import { startNode } from '../../../src/node/create-node.js'
-import { MemoryHost } from '../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import type { Sockets } from '../../../src/base/runtime.ts'
+import type { NodeOptions } from '../../../src/index.ts'
+import { startNode } from '../../../src/node/create-node.ts'
+import { MemoryHost } from '../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../src/testing/virtual-time.ts'
 
 type IsReserved = (port: number, protocol: 'tcp' | 'udp') => boolean
 

@@ -1,6 +1,6 @@
 /** Calls with a key and broadcasts during a deploy, in which the default `versions` skips older instances. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createGateway } from '../../../src/http/index.js'
+import { createGateway } from '../../../src/http/index.ts'
 import {
   defineService,
   method,
@@ -8,9 +8,9 @@ import {
   type ProvideOptions,
   type ShoalNode,
   stream,
-} from '../../../src/index.js'
-import { skipReporter } from '../../../src/node/directory.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+} from '../../../src/index.ts'
+import { skipReporter } from '../../../src/node/directory.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const KEY = 'secret-key'
 const methods = {

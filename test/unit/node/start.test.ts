@@ -2,8 +2,8 @@
 import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { createNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -1,6 +1,6 @@
 /** `node.setTags`, as other nodes observe it. Virtual time. */
 import { afterEach, expect, it } from 'vitest'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 const net = createTestNetwork()
 afterEach(() => net.close())

@@ -1,8 +1,8 @@
 /** The signal of a `keepOne` worker that fails. Virtual time. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { keepOne, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { keepOne, type WorkContext } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let node: ShoalNode

@@ -1,8 +1,8 @@
 /** Jobs whose signal is aborted by a shutdown. Virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { runOnce, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { runOnce, type WorkContext } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 let faults: Error[]

@@ -1,10 +1,10 @@
 /** `cronCoordinator` with the real node-cron. The network runs on virtual time, and node-cron on fake timers. */
 import cron, { type TaskOptions } from 'node-cron'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { ShoalError, ShoalNode } from '../../../src/index.js'
-import { type CronOptions, cronCoordinator } from '../../../src/once/index.js'
-import type { JobStatus } from '../../../src/once/job-log.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalError, ShoalNode } from '../../../src/index.ts'
+import { type CronOptions, cronCoordinator } from '../../../src/once/index.ts'
+import type { JobStatus } from '../../../src/once/job-log.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const logger = { info() {}, warn() {}, error() {}, debug() {} }
 const OBSERVED: CronOptions = { tasks: cron.getTasks }

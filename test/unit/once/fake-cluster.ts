@@ -3,8 +3,8 @@
  * methods that `shoal/once` calls, and every node receives each event at once.
  */
 import { EventEmitter } from 'node:events'
-import type { NodeClock, ShoalNode } from '../../../src/index.js'
-import { ONCE_SERVICE } from '../../../src/once/lease.js'
+import type { NodeClock, ShoalNode } from '../../../src/index.ts'
+import { ONCE_SERVICE } from '../../../src/once/lease.ts'
 
 type Methods = Record<string, (...args: unknown[]) => unknown>
 interface FakeMember {

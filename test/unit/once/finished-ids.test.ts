@@ -1,12 +1,12 @@
 /** The IDs for which the lease table has no room, in one table and through deploys and crashes. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { FINISHED_IDS_MAX, type FinishedBatch, FinishedIds } from '../../../src/once/finished-ids.js'
-import { cronCoordinator, runOnce } from '../../../src/once/index.js'
-import { type Lease, ONCE_SERVICE, OUTCOMES } from '../../../src/once/lease.js'
-import { LeaseTable } from '../../../src/once/lease-table.js'
-import { endedLease, floodLeases, giveToTable } from '../../support/add-ons/finished-jobs.js'
-import { faults, net, start, startNetwork } from './once-scene.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { FINISHED_IDS_MAX, type FinishedBatch, FinishedIds } from '../../../src/once/finished-ids.ts'
+import { cronCoordinator, runOnce } from '../../../src/once/index.ts'
+import { type Lease, ONCE_SERVICE, OUTCOMES } from '../../../src/once/lease.ts'
+import { LeaseTable } from '../../../src/once/lease-table.ts'
+import { endedLease, floodLeases, giveToTable } from '../../support/add-ons/finished-jobs.ts'
+import { faults, net, start, startNetwork } from './once-scene.ts'
 
 const MINUTE = 60_000
 

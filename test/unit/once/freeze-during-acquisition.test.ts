@@ -1,9 +1,9 @@
 /** Freezes while a node acquires a lease, without a majority quorum. Virtual time. */
 import { describe, expect, it } from 'vitest'
-import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.js'
-import { cronCoordinator, runOnce } from '../../../src/once/index.js'
-import type { Lease } from '../../../src/once/lease.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { OutgoingMiddleware, ShoalError, ShoalNode } from '../../../src/index.ts'
+import { cronCoordinator, runOnce } from '../../../src/once/index.ts'
+import type { Lease } from '../../../src/once/lease.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const ID = 'invoices:2026-12'
 

@@ -1,9 +1,9 @@
 /** When a node that takes over an ID reports the previous run as lost. */
 import { describe, expect, it, vi } from 'vitest'
-import type { ShoalError } from '../../../src/index.js'
-import { reportTakeover } from '../../../src/once/interruptions.js'
-import type { Lease } from '../../../src/once/lease.js'
-import type { OnceParts } from '../../../src/once/lease-client.js'
+import type { ShoalError } from '../../../src/index.ts'
+import { reportTakeover } from '../../../src/once/interruptions.ts'
+import type { Lease } from '../../../src/once/lease.ts'
+import type { OnceParts } from '../../../src/once/lease-client.ts'
 
 const RUNNING: Lease = { id: 'job', node: 'a', boot: 'one', run: 1, again: true, phase: 'runs', step: 2, keepMs: 1_000 }
 

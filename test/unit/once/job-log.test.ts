@@ -1,11 +1,11 @@
 /** The job log of `shoal/once`, its metrics, and the way in which `shoal runs` merges the logs of several nodes. */
 import { describe, expect, it } from 'vitest'
-import { mergeJobs } from '../../../src/cli/commands/runs.js'
-import { runOnce } from '../../../src/once/index.js'
-import { JobLog, WORKER_HEALTHY_MS } from '../../../src/once/job-log.js'
-import type { Lease } from '../../../src/once/lease.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
+import { mergeJobs } from '../../../src/cli/commands/runs.ts'
+import { runOnce } from '../../../src/once/index.ts'
+import { JobLog, WORKER_HEALTHY_MS } from '../../../src/once/job-log.ts'
+import type { Lease } from '../../../src/once/lease.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { parseMetrics, sampleValue } from '../../support/observability/prometheus.ts'
 
 const NOW = 1_800_000_000_000
 const YEAR_MS = 365 * 86_400_000

@@ -1,11 +1,11 @@
 /** What member events and standbys cost in a large cluster. Counts operations and messages, in virtual time. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { cronCoordinator, keepOne, runOnce, type Worker } from '../../../src/once/index.js'
-import { LeaseTable } from '../../../src/once/lease-table.js'
-import { Roster } from '../../../src/once/roster.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { FakeCluster } from './fake-cluster.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { cronCoordinator, keepOne, runOnce, type Worker } from '../../../src/once/index.ts'
+import { LeaseTable } from '../../../src/once/lease-table.ts'
+import { Roster } from '../../../src/once/roster.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { FakeCluster } from './fake-cluster.ts'
 
 let net: TestNetwork
 let cluster: FakeCluster

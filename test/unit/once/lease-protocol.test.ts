@@ -1,9 +1,9 @@
 /** How the lease protocol behaves on the wire, after a stall, and while its node leaves or closes. Virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { type Member, type Middleware, RpcError } from '../../../src/index.js'
-import { runOnce } from '../../../src/once/index.js'
-import { LeaseClock } from '../../../src/once/lease-clock.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { type Member, type Middleware, RpcError } from '../../../src/index.ts'
+import { runOnce } from '../../../src/once/index.ts'
+import { LeaseClock } from '../../../src/once/lease-clock.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -1,8 +1,8 @@
 /** The fault for job IDs that a leaving node could not hand over. Virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.js'
-import { runOnce } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.ts'
+import { runOnce } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
 
 const NOT_HANDED_OVER = expect.stringMatching(/^old SERVICE_FAILED .*could not hand over.*may run again/)
 let net: TestNetwork

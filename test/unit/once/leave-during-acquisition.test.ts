@@ -1,8 +1,8 @@
 /** A node that begins to leave while it is acquiring the lease on a scheduled time. Virtual time. */
 import { expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { cronCoordinator } from '../../../src/once/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { cronCoordinator } from '../../../src/once/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
 
 const KEY = 'tick:2026-01-01T00:00:00.000Z'
 /** With a latency of 2 ms, these fall into the claim, the confirmation, and the same two steps for the lock. */

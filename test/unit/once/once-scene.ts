@@ -1,6 +1,6 @@
 /** The network of the tests of `runOnce` and `keepOne`, and the faults of all its nodes. */
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
 
 export let net: TestNetwork
 export let faults: string[]

@@ -1,9 +1,9 @@
 /** `runOnce` and `keepOne` in the slower scenarios: rolling deploys, long partitions and a sweep over timings. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { keepOne, runOnce, type WorkContext } from '../../../src/once/index.js'
-import { faults, net, start, startAll, startNetwork } from './once-scene.js'
-import { WorkerLog } from './worker-log.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { keepOne, runOnce, type WorkContext } from '../../../src/once/index.ts'
+import { faults, net, start, startAll, startNetwork } from './once-scene.ts'
+import { WorkerLog } from './worker-log.ts'
 
 beforeEach(() => startNetwork())
 afterEach(() => net.close())

@@ -3,14 +3,14 @@
  * time.
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { cronCoordinator, keepOne, runOnce, type WorkContext, type Worker } from '../../../src/once/index.js'
-import { JOBS_MAX, JobLog } from '../../../src/once/job-log.js'
-import { ID_LENGTH_MAX, type Lease } from '../../../src/once/lease.js'
-import { LEASES_MAX, LeaseTable } from '../../../src/once/lease-table.js'
-import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
-import { faults, net, start, startAll, startNetwork } from './once-scene.js'
-import { WorkerLog } from './worker-log.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { cronCoordinator, keepOne, runOnce, type WorkContext, type Worker } from '../../../src/once/index.ts'
+import { JOBS_MAX, JobLog } from '../../../src/once/job-log.ts'
+import { ID_LENGTH_MAX, type Lease } from '../../../src/once/lease.ts'
+import { LEASES_MAX, LeaseTable } from '../../../src/once/lease-table.ts'
+import { parseMetrics, sampleValue } from '../../support/observability/prometheus.ts'
+import { faults, net, start, startAll, startNetwork } from './once-scene.ts'
+import { WorkerLog } from './worker-log.ts'
 
 beforeEach(() => startNetwork())
 afterEach(() => net.close())

@@ -1,8 +1,8 @@
 /** The outcomes of `runOnce`, their reports, and what a deploy preserves. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.js'
-import { cronCoordinator, keepOne, type OnceOptions, runOnce, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.js'
+import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.ts'
+import { cronCoordinator, keepOne, type OnceOptions, runOnce, type WorkContext } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 /** The faults of `shoal/once` on nodes that have not crashed, as `CODE message`. */

@@ -1,9 +1,9 @@
 /** The option `quorum` while a lease is confirmed and renewed. Virtual time. */
 import { describe, expect, it } from 'vitest'
-import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.js'
-import { cronCoordinator, keepOne, runOnce } from '../../../src/once/index.js'
-import type { Lease } from '../../../src/once/lease.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { Middleware, ShoalError, ShoalNode } from '../../../src/index.ts'
+import { cronCoordinator, keepOne, runOnce } from '../../../src/once/index.ts'
+import type { Lease } from '../../../src/once/lease.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const KEY = 'billing:2026-01-01T00:00:00.000Z'
 

@@ -1,9 +1,9 @@
 /** Replies of `shoal.once` that middleware tries to change, or that a peer has replaced. Virtual time. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { isShoalError, type NodeOptions } from '../../../src/index.js'
-import { runOnce } from '../../../src/once/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { FakeCluster } from './fake-cluster.js'
+import { isShoalError, type NodeOptions } from '../../../src/index.ts'
+import { runOnce } from '../../../src/once/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { FakeCluster } from './fake-cluster.ts'
 
 const replacing = (change: (result: unknown) => unknown) => [
   async (_call: unknown, next: () => unknown) => change(await next()),

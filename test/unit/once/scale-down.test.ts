@@ -1,8 +1,8 @@
 /** All arbiters and their first successor leave together, so the last node gets their leases late. Virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { keepOne, runOnce, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { keepOne, runOnce, type WorkContext } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 let net: TestNetwork
 /** Oldest first. */

@@ -1,7 +1,7 @@
 /** Records which nodes run a `keepOne` worker, for the tests of `shoal/once`. */
-import type { ShoalNode } from '../../../src/index.js'
-import type { WorkContext } from '../../../src/once/index.js'
-import type { TestNetwork } from '../../../src/testing/index.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import type { WorkContext } from '../../../src/once/index.ts'
+import type { TestNetwork } from '../../../src/testing/index.ts'
 
 export class WorkerLog {
   /** The names of the nodes that are running the worker. */

@@ -1,10 +1,10 @@
 /** `keepOne` workers that fail or freeze. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { type KeepOptions, keepOne, type WorkContext } from '../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { parseMetrics, sampleValue } from '../../support/observability/prometheus.js'
-import { WorkerLog } from './worker-log.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { type KeepOptions, keepOne, type WorkContext } from '../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { parseMetrics, sampleValue } from '../../support/observability/prometheus.ts'
+import { WorkerLog } from './worker-log.ts'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -1,10 +1,10 @@
 /** Tests that memory depends on what is alive, and not on what has existed. */
 import { expect, it, onTestFinished } from 'vitest'
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { defineService, stream } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { listOf, liveMegabytes } from '../../support/observability/retained-heap.js'
-import { longerForRelease, TEST_SEED } from '../../support/suite-size.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { defineService, stream } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { listOf, liveMegabytes } from '../../support/observability/retained-heap.ts'
+import { longerForRelease, TEST_SEED } from '../../support/suite-size.ts'
 
 const ROUNDS = longerForRelease(15, 150)
 const Feed = defineService('feed', { version: '1.0.0' }, { follow: stream<[], number>() })

@@ -1,9 +1,9 @@
 /** Tests what nodes know while subscriptions and services constantly come and go. */
 import { expect, it, onTestFinished } from 'vitest'
-import type { Subscription } from '../../../src/index.js'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { newRegistry, provideRunning } from '../../support/registry/registry-cluster.js'
-import { itInFullSuite } from '../../support/suite-size.js'
+import type { Subscription } from '../../../src/index.ts'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { newRegistry, provideRunning } from '../../support/registry/registry-cluster.ts'
+import { itInFullSuite } from '../../support/suite-size.ts'
 
 itInFullSuite('all nodes know a new subscription within 1 s while others change 50 times a second', async () => {
   const net = createTestNetwork({ latencyMs: 20 })

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { decodeMessage, encodeMessage } from '../../../src/registry/records/codec.js'
-import type { Registry } from '../../../src/registry/registry.js'
+import { decodeMessage, encodeMessage } from '../../../src/registry/records/codec.ts'
+import type { Registry } from '../../../src/registry/registry.ts'
 import {
   BOOT_1,
   BOOT_2,
@@ -15,7 +15,7 @@ import {
   recordSetsOf,
   takeBroadcast,
   takeEvents,
-} from '../../support/registry/registry-cluster.js'
+} from '../../support/registry/registry-cluster.ts'
 
 const FRESH_A = { fresh: true, key: 'registry/a' }
 const NOT_FRESH = { fresh: false }

@@ -3,9 +3,9 @@
  * otherwise.
  */
 import { describe, expect, test } from 'vitest'
-import { decodeMessage, encodeMessage } from '../../../src/registry/records/codec.js'
-import { setHash } from '../../../src/registry/records/content-hash.js'
-import type { Registry } from '../../../src/registry/registry.js'
+import { decodeMessage, encodeMessage } from '../../../src/registry/records/codec.ts'
+import { setHash } from '../../../src/registry/records/content-hash.ts'
+import type { Registry } from '../../../src/registry/registry.ts'
 import {
   BOOT_1,
   BOOT_2,
@@ -18,7 +18,7 @@ import {
   recordSetsOf,
   settle,
   takeBroadcast,
-} from '../../support/registry/registry-cluster.js'
+} from '../../support/registry/registry-cluster.ts'
 
 function sentBy(registry: Registry): { node: string; bytes: Uint8Array }[] {
   return registry.drain().flatMap((effect) => (effect.type === 'send' ? [effect] : []))

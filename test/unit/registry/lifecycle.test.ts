@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { randomInt, seededRandom } from '../../../src/base/random.js'
-import { HealthTracker, resolveHealthCheck } from '../../../src/registry/health-check.js'
+import { randomInt, seededRandom } from '../../../src/base/random.ts'
+import { HealthTracker, resolveHealthCheck } from '../../../src/registry/health-check.ts'
 import {
   firstStep,
   type LifecycleInput,
   type LifecycleState,
   type LifecycleStep,
   nextStep,
-} from '../../../src/registry/lifecycle.js'
+} from '../../../src/registry/lifecycle.ts'
 
 /** Returns the sequence of statuses, with `+hook` where a hook must run. */
 function path(first: LifecycleStep, inputs: readonly LifecycleInput[]): string {

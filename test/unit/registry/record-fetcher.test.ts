@@ -1,8 +1,8 @@
 /** Tests how a registry fetches the changes to one node's records that gossip could not carry. */
 import { describe, expect, test } from 'vitest'
-import { EMPTY_BYTES } from '../../../src/base/bytes.js'
-import { decodeMessage, encodeMessage } from '../../../src/registry/records/codec.js'
-import type { Registry } from '../../../src/registry/registry.js'
+import { EMPTY_BYTES } from '../../../src/base/bytes.ts'
+import { decodeMessage, encodeMessage } from '../../../src/registry/records/codec.ts'
+import type { Registry } from '../../../src/registry/registry.ts'
 import {
   BOOT_1,
   exchange,
@@ -14,7 +14,7 @@ import {
   recordSetsOf,
   takeBroadcast,
   takeEvents,
-} from '../../support/registry/registry-cluster.js'
+} from '../../support/registry/registry-cluster.ts'
 
 function provideLarge(registry: Registry, service: string): void {
   registry.provide({ service, status: 'running', methods: methodsOf(2_000) }, 1_000)

@@ -1,6 +1,6 @@
 /** Waiting calls reach a restarted provider promptly, for every combination of shutdown, seeds and cluster size. */
 import { describe, it } from 'vitest'
-import { expectPromptRecovery, type Scenario } from '../../support/rpc/returning-providers.js'
+import { expectPromptRecovery, type Scenario } from '../../support/rpc/returning-providers.ts'
 
 const scenarios = (['leave', 'crash'] as const).flatMap((end) =>
   (['callers know providers', 'providers know callers', 'each knows the other'] as const).flatMap((seeds) =>

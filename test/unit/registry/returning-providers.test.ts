@@ -1,7 +1,7 @@
 /** When all providers of a service restart, waiting calls go promptly to the first provider that returns. */
 import { describe, expect, it } from 'vitest'
-import { createTestNetwork } from '../../../src/testing/index.js'
-import { expectPromptRecovery, type Scenario } from '../../support/rpc/returning-providers.js'
+import { createTestNetwork } from '../../../src/testing/index.ts'
+import { expectPromptRecovery, type Scenario } from '../../support/rpc/returning-providers.ts'
 
 describe('calls reach a restarted provider promptly', () => {
   it.each<Scenario>([

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
-import { isShoalError, WaitTimeoutError } from '../../../src/base/errors.js'
-import { ServiceFeed, type ServiceSource } from '../../../src/registry/feed.js'
-import type { RegistryEvent } from '../../../src/registry/records/effects.js'
-import type { Instance } from '../../../src/registry/records/record.js'
-import { Watch } from '../../../src/registry/service-watch.js'
-import { type SetTimer, type WaitOptions, waitForServices } from '../../../src/registry/wait.js'
+import { isShoalError, WaitTimeoutError } from '../../../src/base/errors.ts'
+import { ServiceFeed, type ServiceSource } from '../../../src/registry/feed.ts'
+import type { RegistryEvent } from '../../../src/registry/records/effects.ts'
+import type { Instance } from '../../../src/registry/records/record.ts'
+import { Watch } from '../../../src/registry/service-watch.ts'
+import { type SetTimer, type WaitOptions, waitForServices } from '../../../src/registry/wait.ts'
 
 /** A service source whose instances and timers the test controls. */
 class FakeSource implements ServiceSource {

@@ -1,9 +1,9 @@
 /** Tests the values and habits that applications bring from web frameworks and from Node.js. */
 import fastify from 'fastify'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createGateway } from '../../../src/http/index.js'
-import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createGateway } from '../../../src/http/index.ts'
+import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const Shop = defineService(
   'shop',

@@ -1,8 +1,8 @@
 /** Tests middleware that catches the failure of a stream, or that does not await `next()`. */
 import { PassThrough, Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { defineService, type Middleware, method, stream } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { defineService, type Middleware, method, stream } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const Orders = defineService(
   'orders',

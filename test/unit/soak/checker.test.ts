@@ -1,9 +1,9 @@
 /** The checker of `npm run soak`, with journals that break each of its rules. The soak itself does not run in any suite. */
 import { describe, expect, it } from 'vitest'
-import { check, type Evidence, FAULTS, type Journal, MIB, type Sample } from '../../soak/checker.js'
-import { type Answer, KINDS, type Kind, NO_SUBSCRIBER, readJournal, type TimedEntry } from '../../soak/journal.js'
-import { report } from '../../soak/report.js'
-import { temporaryFile } from '../../support/temporary-file.js'
+import { check, type Evidence, FAULTS, type Journal, MIB, type Sample } from '../../soak/checker.ts'
+import { type Answer, KINDS, type Kind, NO_SUBSCRIBER, readJournal, type TimedEntry } from '../../soak/journal.ts'
+import { report } from '../../soak/report.ts'
+import { temporaryFile } from '../../support/temporary-file.ts'
 
 type Name = 'old' | 'new' | 'killed'
 

@@ -1,10 +1,10 @@
 /** The soak's rules for alarms, deletions and shared feeds, with evidence that breaks each rule. */
 import { Readable } from 'node:stream'
 import { expect, it } from 'vitest'
-import type { TimedEntry } from '../../soak/journal.js'
-import { checkKeyed } from '../../soak/keyed-checker.js'
-import { type History, type ReminderList, savedReminders } from '../../soak/reminder-store.js'
-import { followSharedFeed, type SharedItem } from '../../soak/viewer.js'
+import type { TimedEntry } from '../../soak/journal.ts'
+import { checkKeyed } from '../../soak/keyed-checker.ts'
+import { type History, type ReminderList, savedReminders } from '../../soak/reminder-store.ts'
+import { followSharedFeed, type SharedItem } from '../../soak/viewer.ts'
 
 const at = 1_000
 const list = (id: string, ...pending: string[]): ReminderList => ({

@@ -1,8 +1,8 @@
 /** The checker of the transfers between wallets, with journals that break each of its rules. */
 import { expect, it } from 'vitest'
-import type { Entry, TimedEntry } from '../../soak/journal.js'
-import { checkWallets, ledgerOf } from '../../soak/wallet-checker.js'
-import type { Delivery, Group } from '../../support/add-ons/wallet-ledger.js'
+import type { Entry, TimedEntry } from '../../soak/journal.ts'
+import { checkWallets, ledgerOf } from '../../soak/wallet-checker.ts'
+import type { Delivery, Group } from '../../support/add-ons/wallet-ledger.ts'
 
 const sent = (id: string, amount: number): Entry => ({
   type: 'transferring',

@@ -2,8 +2,8 @@
 
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { EVENTS_MAX, ROOM_CHANGES_MAX, SESSIONS_MAX, Sessions } from '../../../src/socket-io/sessions.js'
-import { newBudget } from '../../support/budgets.js'
+import { EVENTS_MAX, ROOM_CHANGES_MAX, SESSIONS_MAX, Sessions } from '../../../src/socket-io/sessions.ts'
+import { newBudget } from '../../support/budgets.ts'
 
 const TO_ALL = { rooms: new Set<string>() }
 const sessionOf = (id: string) => ({ pid: id, sid: id, rooms: [id], data: {} })

@@ -1,7 +1,7 @@
 /** Shows each difference that the migration guide lists, by running one program on swim-js and on `shoal/swim`. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { hostOf, SwimWorld } from '../../support/add-ons/swim-world.js'
+import { hostOf, SwimWorld } from '../../support/add-ons/swim-world.ts'
 
 const GUIDE = ['docs/guide/from-swim-js.md', 'docs/reference/adapters.md']
   .map((page) => readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8'))

@@ -1,12 +1,12 @@
 /** The `shoal/swim` entry point keeps the behaviour of the npm package `swim` 0.6. Runs in virtual time. */
 import { once } from 'node:events'
 import { afterEach, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import Swim from '../../../src/swim/index.js'
-import { MemoryHost } from '../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import Swim from '../../../src/swim/index.ts'
+import { MemoryHost } from '../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../src/testing/virtual-time.ts'
 
 interface Meta {
   readonly app: string

@@ -1,6 +1,6 @@
 /** Clients on the test network. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 interface Echo {
   who(): string

@@ -7,7 +7,7 @@ afterEach(() => {
 
 it('a test network that is imported under fake timers still advances its time', async () => {
   vi.useFakeTimers()
-  const { createTestNetwork } = await import('../../../src/testing/index.js')
+  const { createTestNetwork } = await import('../../../src/testing/index.ts')
   await using net = createTestNetwork()
   const a = await net.node({ name: 'a' })
   const b = await net.node({ name: 'b' })

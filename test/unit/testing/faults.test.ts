@@ -1,8 +1,8 @@
 /** Fault injection in a test network: crashes, partitions, loss and latency, and the validation of its options. */
 import { afterEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../../src/testing/index.js'
-import { rejection, stateOf } from '../../support/nodes/test-nodes.js'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../../src/testing/index.ts'
+import { rejection, stateOf } from '../../support/nodes/test-nodes.ts'
 
 const networks: TestNetwork[] = []
 

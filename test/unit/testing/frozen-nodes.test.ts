@@ -1,13 +1,13 @@
 /** `net.freeze` and `net.thaw`, which imitate SIGSTOP and SIGCONT. */
 import type { Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import type { ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { MemoryHost } from '../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../src/testing/virtual-time.js'
+import { seededRandom } from '../../../src/base/random.ts'
+import type { ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { MemoryHost } from '../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../src/testing/virtual-time.ts'
 
 describe('a frozen node', () => {
   let net: TestNetwork

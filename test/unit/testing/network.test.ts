@@ -1,8 +1,8 @@
 /** The public API of `shoal/testing`: real nodes in a time that the test controls. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../../src/testing/index.js'
-import { rejection, stateOf } from '../../support/nodes/test-nodes.js'
+import { currentCall, defineService, method, type ShoalNode } from '../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNetworkOptions } from '../../../src/testing/index.ts'
+import { rejection, stateOf } from '../../support/nodes/test-nodes.ts'
 
 const networks: TestNetwork[] = []
 

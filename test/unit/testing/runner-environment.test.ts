@@ -2,9 +2,9 @@
 import { join } from 'node:path'
 import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { SnapshotFile } from '../../../src/membership/seeds/snapshot-file.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
-import { temporaryFolder } from '../../support/temporary-file.js'
+import { SnapshotFile } from '../../../src/membership/seeds/snapshot-file.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
+import { temporaryFolder } from '../../support/temporary-file.ts'
 
 let net: TestNetwork
 beforeEach(() => {

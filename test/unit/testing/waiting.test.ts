@@ -1,6 +1,6 @@
 /** What `settled` and `until` wait for. */
 import { afterEach, expect, test } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const meta = { text: 'x'.repeat(1_000) }
 

@@ -1,8 +1,8 @@
 /** `skipWallTime` of the test network. */
 import { expect, onTestFinished, test } from 'vitest'
-import { defineService, method } from '../../../src/index.js'
-import { keyedState, memoryStore, withAlarms } from '../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.js'
+import { defineService, method } from '../../../src/index.ts'
+import { keyedState, memoryStore, withAlarms } from '../../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 
 const DAY_MS = 86_400_000
 const Billing = defineService(

@@ -1,7 +1,7 @@
 /**
  * Formats numbers and names for the page.
  *
- * @import { Gauge } from '../page-view.js'
+ * @import { Gauge } from '../page-view.ts'
  */
 
 /** @type {readonly Gauge[]} */

@@ -1,7 +1,7 @@
 /**
  * Updates the elements of the page in place. Names come from the network, so they are only ever inserted as text.
  *
- * @import { Mark, Trend } from '../page-view.js'
+ * @import { Mark, Trend } from '../page-view.ts'
  *
  * @typedef {object} Item One row of a list. Each key of `texts` is the class of an element in the list's template.
  * @property {string} key

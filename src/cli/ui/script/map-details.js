@@ -1,7 +1,7 @@
 /**
  * Draws the panel with the methods and the instances of the selected vertex.
  *
- * @import { MapInstance, MapMethod, MapVertex } from '../../service-map/service-map-view.js'
+ * @import { MapInstance, MapMethod, MapVertex } from '../../service-map/service-map-view.ts'
  * @import { Item } from './lists.js'
  */
 import { formatAge, formatCount, formatGauge, formatNumber, formatRate, formatTime } from './format.js'

@@ -1,8 +1,8 @@
 /**
  * The words on the service map: the cards, the labels of the edges, and the findings above the map.
  *
- * @import { MapVertex, ServiceMapView, TrafficStats, Verdict } from '../../service-map/service-map-view.js'
- * @import { Mark, PageView } from '../page-view.js'
+ * @import { MapVertex, ServiceMapView, TrafficStats, Verdict } from '../../service-map/service-map-view.ts'
+ * @import { Mark, PageView } from '../page-view.ts'
  * @import { Item } from './lists.js'
  * @import { Edge } from './map-memory.js'
  */

@@ -2,7 +2,7 @@
  * Keeps vertices and edges on the map for a while after their traffic has stopped, so that a brief gap in the traffic
  * does not change the layout.
  *
- * @import { MapEdge, MapVertex, ServiceMapView } from '../../service-map/service-map-view.js'
+ * @import { MapEdge, MapVertex, ServiceMapView } from '../../service-map/service-map-view.ts'
  *
  * @typedef {Omit<MapEdge, 'stats'> & { stats: MapEdge['stats'] | null }} Edge An idle edge has no stats.
  * @typedef {{ vertices: readonly MapVertex[], edges: readonly Edge[] }} Graph

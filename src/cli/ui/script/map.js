@@ -1,7 +1,7 @@
 /**
  * Draws the service map, and handles the selection of a vertex by mouse and keyboard.
  *
- * @import { PageView } from '../page-view.js'
+ * @import { PageView } from '../page-view.ts'
  * @import { Layout } from './map-layout.js'
  * @import { Graph } from './map-memory.js'
  */

@@ -1,7 +1,7 @@
 /**
  * Draws the table of nodes, and decides the order of its rows.
  *
- * @import { Gauge, NodeView } from '../page-view.js'
+ * @import { Gauge, NodeView } from '../page-view.ts'
  * @import { Item } from './lists.js'
  */
 import { formatGauge, PERCENT_GAUGES } from './format.js'

@@ -2,7 +2,7 @@
  * The entry point of the script of the `shoal ui` page. It receives the views that the server sends, applies the
  * filter, and passes each part of a view to the file that draws it.
  *
- * @import { EventView, Mark, NodeView, PageView, ServiceView } from '../page-view.js'
+ * @import { EventView, Mark, NodeView, PageView, ServiceView } from '../page-view.ts'
  * @import { Item } from './lists.js'
  */
 import { formatAge } from './format.js'

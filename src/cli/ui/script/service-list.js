@@ -1,7 +1,7 @@
 /**
  * Draws the list of services, with the nodes on which each service runs.
  *
- * @import { Mark, PageView, ServiceView } from '../page-view.js'
+ * @import { Mark, PageView, ServiceView } from '../page-view.ts'
  * @import { Item } from './lists.js'
  */
 import { firstFew } from './format.js'

@@ -1,7 +1,7 @@
 /**
  * Draws the tiles that summarize the nodes and the cards of the map.
  *
- * @import { Gauge, Mark, PageView } from '../page-view.js'
+ * @import { Gauge, Mark, PageView } from '../page-view.ts'
  */
 import { firstFew, formatGauge, formatNumber, formatTime, PERCENT_GAUGES } from './format.js'
 import { byId, drawTrend, setAttribute, setText } from './lists.js'

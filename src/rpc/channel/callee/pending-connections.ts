@@ -4,16 +4,16 @@
  * `RpcServer` limits the number and the age of these connections, and `ServerSide` validates the hello.
  */
 
-import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js'
-import type { Counters } from '../../../base/counters.js'
-import type { ShoalError } from '../../../base/errors.js'
-import { createFault, FaultLimiter } from '../../../base/faults.js'
-import type { LinkedList } from '../../../base/linked-list.js'
-import type { PendingConnection } from '../../tls/secure-acceptor.js'
-import { readU32 } from '../../wire/bytes.js'
-import { FrameKind, HEAD_BYTES, LENGTH_BYTES } from '../../wire/frame.js'
-import { beginsTls, type ExpectedReason, type Refusal } from '../../wire/hello.js'
-import { HELLO_BYTES_MAX } from '../../wire/limits.js'
+import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.ts'
+import type { Counters } from '../../../base/counters.ts'
+import type { ShoalError } from '../../../base/errors.ts'
+import { createFault, FaultLimiter } from '../../../base/faults.ts'
+import type { LinkedList } from '../../../base/linked-list.ts'
+import type { PendingConnection } from '../../tls/secure-acceptor.ts'
+import { readU32 } from '../../wire/bytes.ts'
+import { FrameKind, HEAD_BYTES, LENGTH_BYTES } from '../../wire/frame.ts'
+import { beginsTls, type ExpectedReason, type Refusal } from '../../wire/hello.ts'
+import { HELLO_BYTES_MAX } from '../../wire/limits.ts'
 
 interface HelloOptions {
   readonly pendingConnections: LinkedList<PendingConnection>

@@ -1,18 +1,18 @@
 /** The callee's messages on a connection: it checks the hello, decodes the arguments, and writes the replies. */
-import { type RemoteFailure, RpcError } from '../../../base/errors.js'
-import { CHARGED_ABOVE_BYTES } from '../../../base/memory-budget.js'
-import { messageOf } from '../../../base/names.js'
-import { tooManyArguments } from '../../api/call-options.js'
-import { atDepth, nameOf } from '../../api/call-request.js'
-import { codecForPeer, decodedSize, decodePart, type PayloadCodec, PayloadError } from '../../codec/codec.js'
-import { detailsToPayload, refusalToPayload, remoteFailureToPayload } from '../../codec/remote-payload.js'
-import { sendError } from '../../codec/values.js'
-import { handlersAccount } from '../../serving/admission/argument-memory.js'
-import type { IncomingCall } from '../../serving/incoming-call.js'
-import { closeStreams } from '../../streams/user-streams.js'
-import type { Span } from '../../wire/bytes.js'
-import { type ErrorHead, encodeErrorHead, encodeGoingAway, type ReceivedHead } from '../../wire/envelope.js'
-import { FrameKind, HEAD_BYTES } from '../../wire/frame.js'
+import { type RemoteFailure, RpcError } from '../../../base/errors.ts'
+import { CHARGED_ABOVE_BYTES } from '../../../base/memory-budget.ts'
+import { messageOf } from '../../../base/names.ts'
+import { tooManyArguments } from '../../api/call-options.ts'
+import { atDepth, nameOf } from '../../api/call-request.ts'
+import { codecForPeer, decodedSize, decodePart, type PayloadCodec, PayloadError } from '../../codec/codec.ts'
+import { detailsToPayload, refusalToPayload, remoteFailureToPayload } from '../../codec/remote-payload.ts'
+import { sendError } from '../../codec/values.ts'
+import { handlersAccount } from '../../serving/admission/argument-memory.ts'
+import type { IncomingCall } from '../../serving/incoming-call.ts'
+import { closeStreams } from '../../streams/user-streams.ts'
+import type { Span } from '../../wire/bytes.ts'
+import { type ErrorHead, encodeErrorHead, encodeGoingAway, type ReceivedHead } from '../../wire/envelope.ts'
+import { FrameKind, HEAD_BYTES } from '../../wire/frame.ts'
 import {
   type CallerIdentity,
   type ConnectionProof,
@@ -21,11 +21,11 @@ import {
   helloMismatch,
   type Refusal,
   type Welcome,
-} from '../../wire/hello.js'
-import { ARGUMENTS_MAX, FRAME_BYTES_MAX } from '../../wire/limits.js'
-import { encodeReplyMetadata, type ReplyMetadata } from '../../wire/reply-metadata.js'
-import type { Transport } from '../channel.js'
-import type { FrameWriter } from '../frame-writer.js'
+} from '../../wire/hello.ts'
+import { ARGUMENTS_MAX, FRAME_BYTES_MAX } from '../../wire/limits.ts'
+import { encodeReplyMetadata, type ReplyMetadata } from '../../wire/reply-metadata.ts'
+import type { Transport } from '../channel.ts'
+import type { FrameWriter } from '../frame-writer.ts'
 
 /** The space reserved in an error frame for everything but the payload. It fits the longest message in UTF-8. */
 const ERROR_HEAD_BYTES_MAX = 25_000

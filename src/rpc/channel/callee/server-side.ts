@@ -6,20 +6,20 @@
  * A call whose deadline has passed gets no reply, because its caller has given up. It still counts as running until its
  * handler returns.
  */
-import { inIsolatedContext } from '../../../base/async-context.js'
-import { addCount } from '../../../base/counters.js'
-import type { Deadlines } from '../../../base/deadlines.js'
-import { withoutStack } from '../../../base/error-values.js'
-import { type CallErrorCode, RpcError } from '../../../base/errors.js'
-import { TIMER_MS_MAX } from '../../../base/options.js'
-import type { CancelReason, Outcome } from '../../api/call-request.js'
-import type { Directory } from '../../api/directory.js'
-import { CallerSlots } from '../../serving/admission/capacity.js'
-import { type CallServer, type CallSource, IncomingCall, type Success } from '../../serving/incoming-call.js'
-import { closeStreams } from '../../streams/user-streams.js'
-import type { Span } from '../../wire/bytes.js'
-import { decodeCancel, decodeRequestHead, type ReceivedHead } from '../../wire/envelope.js'
-import { Feature, FrameKind, isLaterId, OWN_FEATURES } from '../../wire/frame.js'
+import { inIsolatedContext } from '../../../base/async-context.ts'
+import { addCount } from '../../../base/counters.ts'
+import type { Deadlines } from '../../../base/deadlines.ts'
+import { withoutStack } from '../../../base/error-values.ts'
+import { type CallErrorCode, RpcError } from '../../../base/errors.ts'
+import { TIMER_MS_MAX } from '../../../base/options.ts'
+import type { CancelReason, Outcome } from '../../api/call-request.ts'
+import type { Directory } from '../../api/directory.ts'
+import { CallerSlots } from '../../serving/admission/capacity.ts'
+import { type CallServer, type CallSource, IncomingCall, type Success } from '../../serving/incoming-call.ts'
+import { closeStreams } from '../../streams/user-streams.ts'
+import type { Span } from '../../wire/bytes.ts'
+import { decodeCancel, decodeRequestHead, type ReceivedHead } from '../../wire/envelope.ts'
+import { Feature, FrameKind, isLaterId, OWN_FEATURES } from '../../wire/frame.ts'
 import {
   beginsTls,
   type CallerIdentity,
@@ -28,19 +28,19 @@ import {
   PROTOCOL_MAX,
   PROTOCOL_MIN,
   type Refusal,
-} from '../../wire/hello.js'
-import { PAUSE_MS, voidCancelled } from '../../wire/late-requests.js'
-import { SWEEP_MS } from '../../wire/limits.js'
-import { ByteBudget } from '../../wire/memory.js'
-import { IncomingMethods } from '../../wire/method-table.js'
-import type { ReplyMetadata } from '../../wire/reply-metadata.js'
-import { CallTable } from '../call-table.js'
-import { Channel, type ChannelContext, type ChannelSide, type ChannelStats, UNREAD_BYTES_MAX } from '../channel.js'
-import type { CallStreams } from '../channel-streams.js'
-import { DeferredInput, type FairShare, type FairShareScheduler } from '../fair-share.js'
-import { FRAGMENT_BYTES } from '../fragment-queue.js'
-import type { Link, LinkError, LinkHandler } from '../socket.js'
-import { checkHello, ReplyWriter, readArguments } from './replies.js'
+} from '../../wire/hello.ts'
+import { PAUSE_MS, voidCancelled } from '../../wire/late-requests.ts'
+import { SWEEP_MS } from '../../wire/limits.ts'
+import { ByteBudget } from '../../wire/memory.ts'
+import { IncomingMethods } from '../../wire/method-table.ts'
+import type { ReplyMetadata } from '../../wire/reply-metadata.ts'
+import { CallTable } from '../call-table.ts'
+import { Channel, type ChannelContext, type ChannelSide, type ChannelStats, UNREAD_BYTES_MAX } from '../channel.ts'
+import type { CallStreams } from '../channel-streams.ts'
+import { DeferredInput, type FairShare, type FairShareScheduler } from '../fair-share.ts'
+import { FRAGMENT_BYTES } from '../fragment-queue.ts'
+import type { Link, LinkError, LinkHandler } from '../socket.ts'
+import { checkHello, ReplyWriter, readArguments } from './replies.ts'
 
 export interface ServerOptions extends ChannelContext {
   readonly open: (handler: LinkHandler) => Link

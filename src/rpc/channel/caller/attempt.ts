@@ -2,27 +2,27 @@
  * One attempt to run a call on a remote instance. It tracks how far the request has got, because that decides whether a
  * failure reports `executed` as 'no', 'maybe' or 'yes'. Its promise is settled exactly once.
  */
-import { withoutStack } from '../../../base/error-values.js'
-import { type CallErrorCode, type Executed, RpcError } from '../../../base/errors.js'
-import { TIMER_MS_MAX } from '../../../base/options.js'
+import { withoutStack } from '../../../base/error-values.ts'
+import { type CallErrorCode, type Executed, RpcError } from '../../../base/errors.ts'
+import { TIMER_MS_MAX } from '../../../base/options.ts'
 import {
   asTransportFailure,
   asUnresponsive,
   isHandlerAnswer,
   isOverdueAfter,
   type UnresponsiveAttempt,
-} from '../../api/call-failure.js'
+} from '../../api/call-failure.ts'
 import {
   type CallRequest,
   deliverReplyMetadata,
   isIdempotentOn,
   stopsNestedCalls,
   withdrawReplyMetadata,
-} from '../../api/call-request.js'
-import type { CircuitTarget, MeasuredCall } from '../../api/directory.js'
-import type { ReceivedItems } from '../../streams/received-items.js'
-import type { ReplyMetadata } from '../../wire/reply-metadata.js'
-import type { QueuedMessage } from '../fragment-queue.js'
+} from '../../api/call-request.ts'
+import type { CircuitTarget, MeasuredCall } from '../../api/directory.ts'
+import type { ReceivedItems } from '../../streams/received-items.ts'
+import type { ReplyMetadata } from '../../wire/reply-metadata.ts'
+import type { QueuedMessage } from '../fragment-queue.ts'
 
 /** The current location of an attempt: the queue of a peer, or a connection. It cancels the attempt on request. */
 export interface AttemptHolder {

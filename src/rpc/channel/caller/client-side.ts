@@ -4,33 +4,33 @@
  * are waiting for a connection are queued in `peer.ts`.
  */
 
-import type { HostPort } from '../../../base/address.js'
-import { EMPTY_BYTES } from '../../../base/bytes.js'
-import { withoutStack } from '../../../base/error-values.js'
-import { type CallErrorCode, RpcError } from '../../../base/errors.js'
-import { messageOf } from '../../../base/names.js'
-import { STREAM_LIMIT } from '../../api/call-failure.js'
-import { cancelReasonOf, usesStreams } from '../../api/call-request.js'
-import { decodePart, PayloadError } from '../../codec/codec.js'
-import { detailsFromPayload, refusalFromPayload, remoteFailureFromPayload } from '../../codec/remote-payload.js'
-import { ItemPump } from '../../streams/item-pump.js'
-import { inputFailure } from '../../streams/user-streams.js'
-import type { Span } from '../../wire/bytes.js'
+import type { HostPort } from '../../../base/address.ts'
+import { EMPTY_BYTES } from '../../../base/bytes.ts'
+import { withoutStack } from '../../../base/error-values.ts'
+import { type CallErrorCode, RpcError } from '../../../base/errors.ts'
+import { messageOf } from '../../../base/names.ts'
+import { STREAM_LIMIT } from '../../api/call-failure.ts'
+import { cancelReasonOf, usesStreams } from '../../api/call-request.ts'
+import { decodePart, PayloadError } from '../../codec/codec.ts'
+import { detailsFromPayload, refusalFromPayload, remoteFailureFromPayload } from '../../codec/remote-payload.ts'
+import { ItemPump } from '../../streams/item-pump.ts'
+import { inputFailure } from '../../streams/user-streams.ts'
+import type { Span } from '../../wire/bytes.ts'
 import {
   type CancelFrameReason,
   type Credit,
   decodeErrorHead,
   decodeGoingAway,
   voidRequest,
-} from '../../wire/envelope.js'
-import { Feature, FrameKind, isLaterId } from '../../wire/frame.js'
-import { ByteBudget } from '../../wire/memory.js'
-import { decodeReplyMetadata } from '../../wire/reply-metadata.js'
-import { Channel, type ChannelSide, type ChannelStats } from '../channel.js'
-import type { CallStreams } from '../channel-streams.js'
-import type { Dial, Link, LinkError, LinkHandler } from '../socket.js'
-import type { AttemptHolder, RemoteAttempt } from './attempt.js'
-import { Liveness, type LivenessOptions, type LivenessOwner } from './liveness.js'
+} from '../../wire/envelope.ts'
+import { Feature, FrameKind, isLaterId } from '../../wire/frame.ts'
+import { ByteBudget } from '../../wire/memory.ts'
+import { decodeReplyMetadata } from '../../wire/reply-metadata.ts'
+import { Channel, type ChannelSide, type ChannelStats } from '../channel.ts'
+import type { CallStreams } from '../channel-streams.ts'
+import type { Dial, Link, LinkError, LinkHandler } from '../socket.ts'
+import type { AttemptHolder, RemoteAttempt } from './attempt.ts'
+import { Liveness, type LivenessOptions, type LivenessOwner } from './liveness.ts'
 import {
   nameInRefusedHello,
   type RequestRefusal,
@@ -39,8 +39,8 @@ import {
   reasonOfRefusedHello,
   requestRefusal,
   writeHello,
-} from './requests.js'
-import { PendingCalls, SentOneWayCalls } from './sent-calls.js'
+} from './requests.ts'
+import { PendingCalls, SentOneWayCalls } from './sent-calls.ts'
 
 export interface ClientOptions extends LivenessOptions {
   readonly address: HostPort

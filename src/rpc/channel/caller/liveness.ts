@@ -4,10 +4,10 @@
  * stays unanswered, the connection is stalled, and calls use other nodes. A stall is only a hint: it fails no call,
  * closes no connection and is not reported to membership. Pings are timed without the stalls of this process.
  */
-import { type DetachStage, OVERDUE_MS_MIN } from '../../api/call-failure.js'
-import { allowsEarlyFailover } from '../../wire/limits.js'
-import type { Channel, ChannelContext } from '../channel.js'
-import type { RemoteAttempt } from './attempt.js'
+import { type DetachStage, OVERDUE_MS_MIN } from '../../api/call-failure.ts'
+import { allowsEarlyFailover } from '../../wire/limits.ts'
+import type { Channel, ChannelContext } from '../channel.ts'
+import type { RemoteAttempt } from './attempt.ts'
 
 export interface LivenessOptions extends ChannelContext {
   /** Whether membership has found the callee's process to be busy, that is, unresponsive but still running. */

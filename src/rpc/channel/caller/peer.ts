@@ -23,21 +23,21 @@
  * closed together with its rival. `#goneAway` and `#unneeded` are not roles: they record why a connection is draining.
  */
 
-import { DebugLog } from '../../../base/log.js'
-import { OUTGOING_CONNECTIONS } from '../../../base/message-phrases.js'
-import { backoffMs, type Random } from '../../../base/random.js'
-import type { CallRequest } from '../../api/call-request.js'
-import type { PeerEvidence } from '../../api/directory.js'
-import { allowsEarlyFailover } from '../../wire/limits.js'
-import type { AttemptHolder, RemoteAttempt } from './attempt.js'
+import { DebugLog } from '../../../base/log.ts'
+import { OUTGOING_CONNECTIONS } from '../../../base/message-phrases.ts'
+import { backoffMs, type Random } from '../../../base/random.ts'
+import type { CallRequest } from '../../api/call-request.ts'
+import type { PeerEvidence } from '../../api/directory.ts'
+import { allowsEarlyFailover } from '../../wire/limits.ts'
+import type { AttemptHolder, RemoteAttempt } from './attempt.ts'
 import {
   type ClientOptions,
   type ClientOwner,
   ClientSide,
   type ConnectionEnd,
   type ConnectionStats,
-} from './client-side.js'
-import { AnswerTimes } from './liveness.js'
+} from './client-side.ts'
+import { AnswerTimes } from './liveness.ts'
 
 export interface PeerTarget {
   readonly node: string

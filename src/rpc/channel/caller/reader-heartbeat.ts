@@ -2,8 +2,8 @@
  * Keeps the streams of a client open while it works through buffered items. Those items resolve as microtasks, so a
  * reader with synchronous work answers no ping for a whole window, and its providers would consider it lost.
  */
-import type { Clock } from '../../../base/clock.js'
-import type { BeforeRead, ReceivedItems } from '../../streams/received-items.js'
+import type { Clock } from '../../../base/clock.ts'
+import type { BeforeRead, ReceivedItems } from '../../streams/received-items.ts'
 
 export class ReaderHeartbeat {
   /** When the event loop last ran a sweep, or a heartbeat was last sent. It is `undefined` while no sweeps run. */

@@ -1,13 +1,13 @@
 /** The caller's messages on a connection: it writes the hello and the requests, and checks the welcome. */
-import type { RpcError } from '../../../base/errors.js'
-import { NAME_BYTES_MAX } from '../../../base/names.js'
-import { depthOf, outerMethodsOf, reliesOnContractOf } from '../../api/call-request.js'
-import type { PayloadCodec } from '../../codec/codec.js'
-import { detailsFromPayload } from '../../codec/remote-payload.js'
-import type { Span } from '../../wire/bytes.js'
-import { type Credit, decodeErrorHead, encodeRequestHead, NO_HEADERS, type ReceivedHead } from '../../wire/envelope.js'
-import { Feature, FrameKind, HEAD_BYTES, OWN_FEATURES } from '../../wire/frame.js'
-import { HEADERS_LIMIT, headersFit, tryHeadersBytes } from '../../wire/headers.js'
+import type { RpcError } from '../../../base/errors.ts'
+import { NAME_BYTES_MAX } from '../../../base/names.ts'
+import { depthOf, outerMethodsOf, reliesOnContractOf } from '../../api/call-request.ts'
+import type { PayloadCodec } from '../../codec/codec.ts'
+import { detailsFromPayload } from '../../codec/remote-payload.ts'
+import type { Span } from '../../wire/bytes.ts'
+import { type Credit, decodeErrorHead, encodeRequestHead, NO_HEADERS, type ReceivedHead } from '../../wire/envelope.ts'
+import { Feature, FrameKind, HEAD_BYTES, OWN_FEATURES } from '../../wire/frame.ts'
+import { HEADERS_LIMIT, headersFit, tryHeadersBytes } from '../../wire/headers.ts'
 import {
   decodeWelcome,
   encodeHello,
@@ -17,11 +17,11 @@ import {
   type Refusal,
   type RpcIdentity,
   type Welcome,
-} from '../../wire/hello.js'
-import type { RpcLimits } from '../../wire/limits.js'
-import { INLINE_METHOD, OutgoingMethods } from '../../wire/method-table.js'
-import type { FrameWriter } from '../frame-writer.js'
-import type { RemoteAttempt } from './attempt.js'
+} from '../../wire/hello.ts'
+import type { RpcLimits } from '../../wire/limits.ts'
+import { INLINE_METHOD, OutgoingMethods } from '../../wire/method-table.ts'
+import type { FrameWriter } from '../frame-writer.ts'
+import type { RemoteAttempt } from './attempt.ts'
 
 const TTL_MS_MAX = 0xffff_ffff
 /** An upper bound on the size of flags, TTL, method number, both names, initial credit and stream argument position. */

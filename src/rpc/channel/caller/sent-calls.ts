@@ -1,10 +1,10 @@
 /** The tables in which the calling side of a connection finds its calls by ID. */
-import { withoutStack } from '../../../base/error-values.js'
-import { RpcError } from '../../../base/errors.js'
-import { nameOf } from '../../api/call-request.js'
-import type { ErrorHead } from '../../wire/envelope.js'
-import { isLaterId } from '../../wire/frame.js'
-import type { RemoteAttempt } from './attempt.js'
+import { withoutStack } from '../../../base/error-values.ts'
+import { RpcError } from '../../../base/errors.ts'
+import { nameOf } from '../../api/call-request.ts'
+import type { ErrorHead } from '../../wire/envelope.ts'
+import { isLaterId } from '../../wire/frame.ts'
+import type { RemoteAttempt } from './attempt.ts'
 
 const SLOTS_MIN = 64
 

@@ -3,8 +3,8 @@
  * it answers again. While calls keep asking about the node, it is pinged or dialled in the background, so no call has
  * to serve as a trial.
  */
-import { BoundedMap } from '../../../base/bounded-map.js'
-import type { PeerTarget } from './peer.js'
+import { BoundedMap } from '../../../base/bounded-map.ts'
+import type { PeerTarget } from './peer.ts'
 
 /** The time before the first background check. It doubles with each check. */
 const CHECK_MS = 500

@@ -11,8 +11,8 @@
  * overload. A queue in a method that needs more than a quarter of its timeout anyway is noticed late, and behind another
  * service it can go unnoticed even when every call times out.
  */
-import { LastingOverload } from './lasting-overload.js'
-import { LatencyMean } from './latency-mean.js'
+import { LastingOverload } from './lasting-overload.ts'
+import { LatencyMean } from './latency-mean.ts'
 
 /** The prediction averages over about this many calls. */
 const RECENT_CALLS = 8

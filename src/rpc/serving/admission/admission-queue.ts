@@ -8,17 +8,17 @@
  *   exceeds its queue budget is shed, and an overloaded queue starts its newest call first (adaptive LIFO). Calls of a cheap
  *   method overtake the others before they would be shed (`cheap-calls.ts`).
  */
-import { captureContext } from '../../../base/async-context.js'
-import type { RpcError } from '../../../base/errors.js'
-import { LinkedList } from '../../../base/linked-list.js'
-import { TaskBatcher } from '../../../base/task-batcher.js'
-import type { CallServer, IncomingCall, LoopShare } from '../incoming-call.js'
-import type { CallableService } from '../provided.js'
-import type { ServicesOptions } from '../serving-options.js'
-import { type Capacity, type Load, slotsFor } from './capacity.js'
-import { CheapCalls } from './cheap-calls.js'
-import { QueueBudget } from './queue-budget.js'
-import type { QueueEntry } from './ticket.js'
+import { captureContext } from '../../../base/async-context.ts'
+import type { RpcError } from '../../../base/errors.ts'
+import { LinkedList } from '../../../base/linked-list.ts'
+import { TaskBatcher } from '../../../base/task-batcher.ts'
+import type { CallServer, IncomingCall, LoopShare } from '../incoming-call.ts'
+import type { CallableService } from '../provided.ts'
+import type { ServicesOptions } from '../serving-options.ts'
+import { type Capacity, type Load, slotsFor } from './capacity.ts'
+import { CheapCalls } from './cheap-calls.ts'
+import { QueueBudget } from './queue-budget.ts'
+import type { QueueEntry } from './ticket.ts'
 
 /** The most one-way calls that are queued for one limit. Further one-way calls are dropped. */
 const ONE_WAY_CALLS_MAX = 10_000

@@ -6,8 +6,8 @@
  * they are measured to overtake the others. Each running call of a quiet key lowers the average number of calls per key,
  * which bounds the exempt calls.
  */
-import { KeyCounts } from '../../api/key-counts.js'
-import { LatencyMean } from './latency-mean.js'
+import { KeyCounts } from '../../api/key-counts.ts'
+import { LatencyMean } from './latency-mean.ts'
 
 /** Calls pile up on a few keys if there are at least this many calls per key on average. */
 const CALLS_PER_KEY_MIN = 4

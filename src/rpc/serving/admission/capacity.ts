@@ -3,10 +3,10 @@
  * The last eighth of the slots is reserved for connections that use less than their fair share, so that one caller
  * cannot take them all. Calls with low priority leave an eighth of the slots to other calls.
  */
-import { FinishedCalls } from '../../measuring/call-counters.js'
-import { AdaptiveLimit } from './adaptive-limit.js'
-import { BusyKeys } from './busy-keys.js'
-import { Backlog } from './normal-traffic.js'
+import { FinishedCalls } from '../../measuring/call-counters.ts'
+import { AdaptiveLimit } from './adaptive-limit.ts'
+import { BusyKeys } from './busy-keys.ts'
+import { Backlog } from './normal-traffic.ts'
 
 /** A fixed concurrency limit, and the calls that count toward it. */
 export interface Capacity {

@@ -3,10 +3,10 @@
  * has lately used much less of the loop than another method with queued calls. A method that overtakes too often stops
  * being cheap, so it cannot starve the others.
  */
-import { LinkedList } from '../../../base/linked-list.js'
-import type { IncomingCall } from '../incoming-call.js'
-import type { CallableService } from '../provided.js'
-import type { MethodQueue } from './ticket.js'
+import { LinkedList } from '../../../base/linked-list.ts'
+import type { IncomingCall } from '../incoming-call.ts'
+import type { CallableService } from '../provided.ts'
+import type { MethodQueue } from './ticket.ts'
 
 /** A cheap method has used less than this share of the time of the most expensive method. */
 const CHEAP_SHARE = 1 / 2

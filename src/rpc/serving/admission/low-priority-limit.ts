@@ -2,9 +2,9 @@
  * Limits the low-priority calls of one method from the first call on, while normal calls use the service. The limit
  * keeps growing until normal calls are delayed. It then admits only as many calls as can finish within a target latency.
  */
-import { type Capacity, Load, slotsFor } from './capacity.js'
-import { LatencyMean } from './latency-mean.js'
-import type { NormalTraffic } from './normal-traffic.js'
+import { type Capacity, Load, slotsFor } from './capacity.ts'
+import { LatencyMean } from './latency-mean.ts'
+import type { NormalTraffic } from './normal-traffic.ts'
 
 /** The limit starts at `min`. In each round, it can grow to `growth` times the number of running calls. */
 const LIMIT = { min: 2, growth: 4, roundMs: 50, targetMs: 500, recentCalls: 8 } as const

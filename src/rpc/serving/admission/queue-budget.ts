@@ -6,7 +6,7 @@
  * Calls that are shed only because the queue is kept short do not prolong that state. It begins again only if the queue
  * outgrows the normal budget again, so it cannot sustain itself. If that keeps happening, the overload is a lasting one.
  */
-import { LastingOverload } from './lasting-overload.js'
+import { LastingOverload } from './lasting-overload.ts'
 
 /** The share of its time that a call may spend in a queue that is not overloaded, and in one that is. */
 const NORMAL_SHARE = 9 / 10

@@ -1,6 +1,6 @@
 /** Tests how the comparison under faults distinguishes a regression from chance. */
 import { describe, expect, it } from 'vitest'
-import { type Difference, findDifference, type Runs } from './compare.js'
+import { type Difference, findDifference, type Runs } from './compare.ts'
 
 const RELEASE = [10, 12, 8, 10, 11]
 const WORSE = [30, 25, 40, 30, 28]

@@ -2,8 +2,8 @@
  * Decides whether a candidate did worse than a release under a fault. Chance moves these results, so a difference counts
  * only if it repeats with other random numbers, and exceeds what those numbers do to the release itself.
  */
-import { optionalTimeoutMs } from '../../dependencies/sizing.js'
-import { type CallOutcome, endOf, type FaultProgram, type Flow, type RunResult } from './program.js'
+import { optionalTimeoutMs } from '../../dependencies/sizing.ts'
+import { type CallOutcome, endOf, type FaultProgram, type Flow, type RunResult } from './program.ts'
 
 /** Returns a run of one program on one build. Runs with the same index make the same calls on every build. */
 export type Runs = (index: number) => Promise<RunResult>

@@ -1,9 +1,9 @@
 /** Generates a program with a fault. Its services come from the generator of the dependency simulation. */
-import { type Random, seededRandom } from '../../../../src/base/random.js'
-import { generateProgram as generateApplication } from '../../dependencies/generate.js'
-import type { Program as Application, Method, Service, Traffic } from '../../dependencies/program.js'
-import { between, pick } from '../../workloads/workload-plan.js'
-import { endOf, type FaultProgram, type Flow, type HealthCheck, type Incident } from './program.js'
+import { type Random, seededRandom } from '../../../../src/base/random.ts'
+import { generateProgram as generateApplication } from '../../dependencies/generate.ts'
+import type { Program as Application, Method, Service, Traffic } from '../../dependencies/program.ts'
+import { between, pick } from '../../workloads/workload-plan.ts'
+import { endOf, type FaultProgram, type Flow, type HealthCheck, type Incident } from './program.ts'
 
 interface Scenario {
   readonly name: string

@@ -1,6 +1,6 @@
 /** Describes a generated program that meets a fault, and what one run of that program observes. */
-import type { HealthCheckOptions } from '../../../../src/index.js'
-import type { Program as Application, Traffic } from '../../dependencies/program.js'
+import type { HealthCheckOptions } from '../../../../src/index.ts'
+import type { Program as Application, Traffic } from '../../dependencies/program.ts'
 
 export type DatabaseFault = 'hangs' | 'refuses' | 'throws' | 'slow'
 

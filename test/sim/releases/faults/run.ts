@@ -1,13 +1,13 @@
 /** Runs a program with a fault on the test network of one build, and records every call. */
-import { unreachable } from '../../../../src/base/errors.js'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import type { ContractStub, HealthCheckOptions, RpcError, ShoalNode } from '../../../../src/index.js'
-import type { TestNetwork } from '../../../../src/testing/index.js'
-import { type Call, drawsFor, type Method, type Service } from '../../dependencies/program.js'
-import { optionalTimeoutMs, serviceLimit } from '../../dependencies/sizing.js'
-import { Pool } from '../../workloads/workload-run.js'
-import type { Shoal } from '../builds.js'
-import { type DatabaseFault, type FaultProgram, type Flow, RECONNECTED_MS, type RunResult } from './program.js'
+import { unreachable } from '../../../../src/base/errors.ts'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
+import type { ContractStub, HealthCheckOptions, RpcError, ShoalNode } from '../../../../src/index.ts'
+import type { TestNetwork } from '../../../../src/testing/index.ts'
+import { type Call, drawsFor, type Method, type Service } from '../../dependencies/program.ts'
+import { optionalTimeoutMs, serviceLimit } from '../../dependencies/sizing.ts'
+import { Pool } from '../../workloads/workload-run.ts'
+import type { Shoal } from '../builds.ts'
+import { type DatabaseFault, type FaultProgram, type Flow, RECONNECTED_MS, type RunResult } from './program.ts'
 
 export interface Seeds {
   /** Decides when calls start and what they ask for. */

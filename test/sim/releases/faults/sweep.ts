@@ -1,10 +1,10 @@
 /** Runs programs with faults on the release and on the candidate, and adds up the results. */
-import type { Build } from '../builds.js'
-import { increment, type Regression } from '../sweep.js'
-import { type ComparedRuns, type Difference, findDifference, type Metric, metricsOf, type Runs } from './compare.js'
-import { generateFaultProgram } from './generate.js'
-import { type FaultProgram, featuresOf, type RunResult } from './program.js'
-import { runFaultProgram } from './run.js'
+import type { Build } from '../builds.ts'
+import { increment, type Regression } from '../sweep.ts'
+import { type ComparedRuns, type Difference, findDifference, type Metric, metricsOf, type Runs } from './compare.ts'
+import { generateFaultProgram } from './generate.ts'
+import { type FaultProgram, featuresOf, type RunResult } from './program.ts'
+import { runFaultProgram } from './run.ts'
 
 export class FaultSweep {
   readonly regressions: Regression[] = []

@@ -4,14 +4,14 @@
  * `program.ts` sends the bytes.
  */
 
-import { concatBytes } from '../../../../src/base/bytes.js'
-import { type Random, randomInt } from '../../../../src/base/random.js'
-import { MsgpackCodec } from '../../../../src/rpc/codec/codec.js'
-import { encodeCredit, encodeRequestHead, NO_HEADERS } from '../../../../src/rpc/wire/envelope.js'
-import { FrameKind, MORE_FLAG, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
-import { encodeHello } from '../../../../src/rpc/wire/hello.js'
-import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
-import { bodyOf, rawFrame } from './raw-frames.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
+import { type Random, randomInt } from '../../../../src/base/random.ts'
+import { MsgpackCodec } from '../../../../src/rpc/codec/codec.ts'
+import { encodeCredit, encodeRequestHead, NO_HEADERS } from '../../../../src/rpc/wire/envelope.ts'
+import { FrameKind, MORE_FLAG, OWN_FEATURES } from '../../../../src/rpc/wire/frame.ts'
+import { encodeHello } from '../../../../src/rpc/wire/hello.ts'
+import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.ts'
+import { bodyOf, rawFrame } from './raw-frames.ts'
 
 export interface Attack {
   readonly name: string

@@ -5,11 +5,11 @@
 
 import { connect, type Socket } from 'node:net'
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
-import { serveRequests } from '../../../../harness/serve-requests.js'
-import { seededRandom } from '../../../../src/base/random.js'
-import { currentCall, Rpc } from '../../../../src/rpc/index.js'
-import { newBudget } from '../../budgets.js'
-import { type Attack, FloodAttacks } from './attacks.js'
+import { serveRequests } from '../../../../harness/serve-requests.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { currentCall, Rpc } from '../../../../src/rpc/index.ts'
+import { newBudget } from '../../budgets.ts'
+import { type Attack, FloodAttacks } from './attacks.ts'
 
 export const FLOOD = { cluster: 'flood', node: 'victim', service: 'test' } as const
 

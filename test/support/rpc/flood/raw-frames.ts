@@ -1,6 +1,6 @@
 /** Builds RPC frames byte by byte, without the checks of the real sender, so that a frame can break the protocol. */
-import { ByteWriter } from '../../../../src/rpc/wire/bytes.js'
-import { HEAD_BYTES } from '../../../../src/rpc/wire/frame.js'
+import { ByteWriter } from '../../../../src/rpc/wire/bytes.ts'
+import { HEAD_BYTES } from '../../../../src/rpc/wire/frame.ts'
 
 export function rawFrame(kind: number, id: number, body: Uint8Array = new Uint8Array(0)): Uint8Array {
   return bodyOf((writer) => {

@@ -8,8 +8,8 @@ import * as mini from 'zod/mini'
 import { z as z3 } from 'zod/v3'
 import { z as oldest3 } from 'zod-3-oldest'
 import { z as oldest4 } from 'zod-4-oldest'
-import { runSchema, runSchemaSync } from '../../../../src/base/schemas/run-schema.js'
-import type { StandardSchemaV1 } from '../../../../src/index.js'
+import { runSchema, runSchemaSync } from '../../../../src/base/schemas/run-schema.ts'
+import type { StandardSchemaV1 } from '../../../../src/index.ts'
 
 const lookUp = async (): Promise<boolean> => {
   throw new Error('the database is down')

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
-import type { RemoteFailure } from '../../../../src/base/errors.js'
-import { schemaFaults } from '../../../../src/base/schemas/schema-faults.js'
-import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
+import type { RemoteFailure } from '../../../../src/base/errors.ts'
+import { schemaFaults } from '../../../../src/base/schemas/schema-faults.ts'
+import { PlainCodec } from '../../../../src/rpc/codec/codec.ts'
 import {
   refusalFromPayload,
   refusalToPayload,
   remoteFailureFromPayload,
-} from '../../../../src/rpc/codec/remote-payload.js'
+} from '../../../../src/rpc/codec/remote-payload.ts'
 
 it('normalizes and truncates the issues from schema libraries and other nodes', () => {
   const many = Array.from({ length: 1_000 }, () => ({ message: 'x'.repeat(1_000), path: Array(1_000).fill('k') }))

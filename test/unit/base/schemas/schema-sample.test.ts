@@ -7,9 +7,9 @@ import * as mini from 'zod/mini'
 import { z as z3 } from 'zod/v3'
 import { z as oldest3 } from 'zod-3-oldest'
 import { z as oldest4 } from 'zod-4-oldest'
-import { schemaFaults } from '../../../../src/base/schemas/schema-faults.js'
-import { runSchemaBounded } from '../../../../src/base/schemas/schema-sample.js'
-import type { StandardSchemaV1 } from '../../../../src/index.js'
+import { schemaFaults } from '../../../../src/base/schemas/schema-faults.ts'
+import { runSchemaBounded } from '../../../../src/base/schemas/schema-sample.ts'
+import type { StandardSchemaV1 } from '../../../../src/index.ts'
 
 const COUNT = 12_000
 const listOf = <Item>(itemOf: (index: number) => Item, length = COUNT): Item[] =>

@@ -1,12 +1,12 @@
 /** `doctor` gives only the advice that its measurements support. Virtual time. */
 import { expect, it } from 'vitest'
-import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
-import { reportOf } from '../../../../src/cli/doctor/snapshot.js'
-import { defineService, method } from '../../../../src/index.js'
-import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { probe } from '../../../sim/diagnostics/incident-tools.js'
-import { provider, runAllChecks, runChecks } from '../../../support/cli/doctor-simulation.js'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.ts'
+import { reportOf } from '../../../../src/cli/doctor/snapshot.ts'
+import { defineService, method } from '../../../../src/index.ts'
+import type { NodeReport } from '../../../../src/node/diagnostics/report.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { probe } from '../../../sim/diagnostics/incident-tools.ts'
+import { provider, runAllChecks, runChecks } from '../../../support/cli/doctor-simulation.ts'
 
 const ignore = (): void => {}
 const Users = defineService('users', { version: '1.0.0' }, { get: method({ maxInFlight: 1 }), archive: method() })

@@ -1,10 +1,10 @@
 /** Tests what `doctor` says about overdue alarms and the other faults of keyed state. Virtual time. */
 import { beforeEach, describe, expect, it } from 'vitest'
-import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
-import type { ShoalNode } from '../../../../src/index.js'
-import { type KeyedStoreOptions, memoryStore, withAlarms } from '../../../../src/keyed/index.js'
-import type { AttemptStore } from '../../../../src/keyed/stores/store.js'
-import { probe } from '../../../sim/diagnostics/incident-tools.js'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.ts'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { type KeyedStoreOptions, memoryStore, withAlarms } from '../../../../src/keyed/index.ts'
+import type { AttemptStore } from '../../../../src/keyed/stores/store.ts'
+import { probe } from '../../../sim/diagnostics/incident-tools.ts'
 import {
   fail,
   type Handler,
@@ -14,7 +14,7 @@ import {
   Lots,
   MAIL_DUE,
   removeMail,
-} from '../../../support/add-ons/keyed-store-scene.js'
+} from '../../../support/add-ons/keyed-store-scene.ts'
 
 let scene: KeyedStoreScene
 let nodes: ShoalNode[]

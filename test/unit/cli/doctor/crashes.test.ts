@@ -1,8 +1,8 @@
 /** Tests which membership events a node records as crashes, and which as graceful leaves. */
 import { expect, it } from 'vitest'
-import { systemClock } from '../../../../src/base/clock.js'
-import { type MemberEvent, TAG_BOOT_ID } from '../../../../src/membership/index.js'
-import { DeathLog } from '../../../../src/node/diagnostics/death-log.js'
+import { systemClock } from '../../../../src/base/clock.ts'
+import { type MemberEvent, TAG_BOOT_ID } from '../../../../src/membership/index.ts'
+import { DeathLog } from '../../../../src/node/diagnostics/death-log.ts'
 
 const STATES = { join: 'alive', dead: 'dead', leave: 'left' }
 

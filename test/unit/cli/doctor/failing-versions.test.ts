@@ -1,9 +1,9 @@
 /** Tests when a failure of the `calls` check names the versions of the service. */
 import { expect, it } from 'vitest'
-import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
-import { defineService, type Instance, method, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { probeNodes } from '../../../support/cli/doctor-simulation.js'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.ts'
+import { defineService, type Instance, method, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { probeNodes } from '../../../support/cli/doctor-simulation.ts'
 
 interface Provider {
   readonly version: string

@@ -1,10 +1,10 @@
 /** Tests what `doctor` says about methods and subscribers whose concurrency slots are all taken. */
 import { describe, expect, it } from 'vitest'
-import { nameSubscriber } from '../../../../src/cli/doctor/subscriber-names.js'
-import { tryParseUnfinished } from '../../../../src/cli/unfinished-calls.js'
-import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
+import { nameSubscriber } from '../../../../src/cli/doctor/subscriber-names.ts'
+import { tryParseUnfinished } from '../../../../src/cli/unfinished-calls.ts'
+import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { lines, runChecks } from '../../../support/cli/doctor-simulation.ts'
 
 const HOUR = 3_600_000
 const ignore = () => {}

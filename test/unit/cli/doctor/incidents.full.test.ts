@@ -1,7 +1,7 @@
 /** Tests the findings of `doctor` long after an incident, in virtual time. */
 import { describe, expect, it } from 'vitest'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { lines, provider, runChecks } from '../../../support/cli/doctor-simulation.js'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { lines, provider, runChecks } from '../../../support/cli/doctor-simulation.ts'
 
 describe('the deaths check', () => {
   it('prints only a note after 15 minutes, while a service without any instance still fails', async () => {

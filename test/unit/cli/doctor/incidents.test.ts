@@ -1,14 +1,14 @@
 /** Tests the findings of `doctor` with reports from real nodes in virtual time. */
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { tryParseAddresses, tryParseReport } from '../../../../src/cli/doctor/responses.js'
-import { parseStats } from '../../../../src/cli/stats-board.js'
-import { defineService, method } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { EMPTY_REPORT, STATS } from '../../../support/cli/cli-fixtures.js'
-import { lines, provider, runChecks, USERS } from '../../../support/cli/doctor-simulation.js'
-import { pool, sendLoad } from '../../../support/rpc/overload-scene.js'
-import { cases, itInFullSuite } from '../../../support/suite-size.js'
+import { tryParseAddresses, tryParseReport } from '../../../../src/cli/doctor/responses.ts'
+import { parseStats } from '../../../../src/cli/stats-board.ts'
+import { defineService, method } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { EMPTY_REPORT, STATS } from '../../../support/cli/cli-fixtures.ts'
+import { lines, provider, runChecks, USERS } from '../../../support/cli/doctor-simulation.ts'
+import { pool, sendLoad } from '../../../support/rpc/overload-scene.ts'
+import { cases, itInFullSuite } from '../../../support/suite-size.ts'
 
 describe('the deaths check', () => {
   it('fails for a crashed process until another process replaces it', async () => {

@@ -1,8 +1,8 @@
 /** Tests how the error, the metrics and `doctor` describe a stream that ends by `itemTimeout`. */
 import { expect, it } from 'vitest'
-import { currentCall, defineService, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
+import { currentCall, defineService, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { lines, runChecks } from '../../../support/cli/doctor-simulation.ts'
 
 const tail = stream<[string[]], string>({ timeout: Number.POSITIVE_INFINITY, itemTimeout: 1_000 })
 const Logs = defineService('logs', { version: '1.0.0' }, { tail })

@@ -1,11 +1,11 @@
 /** Tests what `doctor` says while the store of keyed state is blocked, as by a table lock. */
 import { expect, it } from 'vitest'
-import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
-import { defineService, method } from '../../../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore } from '../../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { probe } from '../../../sim/diagnostics/incident-tools.js'
-import { lines } from '../../../support/cli/doctor-simulation.js'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.ts'
+import { defineService, method } from '../../../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore } from '../../../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { probe } from '../../../sim/diagnostics/incident-tools.ts'
+import { lines } from '../../../support/cli/doctor-simulation.ts'
 
 const ignore = () => {}
 

@@ -1,10 +1,10 @@
 /** Tests which delays of the gossip timer count as pauses, and how the `loops` check reports them. */
 import { expect, it } from 'vitest'
-import type { ShoalNode } from '../../../../src/index.js'
-import { StallReporter } from '../../../../src/membership/stall-reporter.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { STATS } from '../../../support/cli/cli-fixtures.js'
-import { checkProbes, lines, probeNodes } from '../../../support/cli/doctor-simulation.js'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { StallReporter } from '../../../../src/membership/stall-reporter.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { STATS } from '../../../support/cli/cli-fixtures.ts'
+import { checkProbes, lines, probeNodes } from '../../../support/cli/doctor-simulation.ts'
 
 async function checkLoops(net: TestNetwork, node: ShoalNode, stats = STATS): Promise<string[]> {
   const probes = (await probeNodes(net, node)).map((probe) => ({ ...probe, stats }))

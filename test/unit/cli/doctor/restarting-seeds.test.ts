@@ -1,11 +1,11 @@
 /** Tests when the `seeds` check accepts that a seed is away, as it is during a rolling restart. */
 import { expect, it } from 'vitest'
-import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
-import { confirmFindings, failAbsentSeeds } from '../../../../src/cli/doctor/finding.js'
-import type { Probe } from '../../../../src/cli/doctor/snapshot.js'
-import type { ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { checkProbes, lines, probeNodes } from '../../../support/cli/doctor-simulation.js'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.ts'
+import { confirmFindings, failAbsentSeeds } from '../../../../src/cli/doctor/finding.ts'
+import type { Probe } from '../../../../src/cli/doctor/snapshot.ts'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { checkProbes, lines, probeNodes } from '../../../support/cli/doctor-simulation.ts'
 
 const NOTE = "^note seeds: \\S+ accepts no connection, and 'api' at that address left gracefully \\d+ s ago$"
 const FAILURE = '^FAIL seeds: .*nothing is listening'

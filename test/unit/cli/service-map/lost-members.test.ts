@@ -1,8 +1,8 @@
 /** The map shows the crashed members of a consumer group. */
 import { expect, it } from 'vitest'
-import { LostInstances } from '../../../../src/cli/lost-instances.js'
-import { serviceMapOf } from '../../../../src/cli/service-map/service-map.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { LostInstances } from '../../../../src/cli/lost-instances.ts'
+import { serviceMapOf } from '../../../../src/cli/service-map/service-map.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 it('lists a member that has died as lost', async () => {
   await using net = createTestNetwork()

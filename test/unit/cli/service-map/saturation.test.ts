@@ -1,8 +1,8 @@
 /** The service map distinguishes handlers that hang from calls that stay open by design. Virtual time. */
 import { expect, it } from 'vitest'
-import { defineService, method } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { askMap } from '../../../sim/diagnostics/incident-tools.js'
+import { defineService, method } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { askMap } from '../../../sim/diagnostics/incident-tools.ts'
 
 const ignore = (): void => {}
 const Cart = defineService('cart', { version: '1.0.0' }, { add: method({ maxInFlight: 5 }), poll: method() })

@@ -4,21 +4,21 @@
  */
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { processNames } from '../../../../src/cli/service-map/process-names.js'
-import { serviceMapOf } from '../../../../src/cli/service-map/service-map.js'
-import { mapJson, mapNotice, renderMapTable } from '../../../../src/cli/service-map/service-map-table.js'
-import type { ServiceMapView } from '../../../../src/cli/service-map/service-map-view.js'
+import { processNames } from '../../../../src/cli/service-map/process-names.ts'
+import { serviceMapOf } from '../../../../src/cli/service-map/service-map.ts'
+import { mapJson, mapNotice, renderMapTable } from '../../../../src/cli/service-map/service-map-table.ts'
+import type { ServiceMapView } from '../../../../src/cli/service-map/service-map-view.ts'
 import {
   newestWithin,
   type TrafficSample,
   tryParseTraffic,
   updateTrials,
-} from '../../../../src/cli/service-map/traffic-samples.js'
-import type { NodeRow } from '../../../../src/cli/stats-board.js'
-import { Percentiles } from '../../../../src/node/diagnostics/percentiles.js'
-import type { Durations, Party } from '../../../../src/node/diagnostics/traffic.js'
-import { TrafficTable } from '../../../../src/node/diagnostics/traffic-table.js'
-import { instanceAt, rowNamed, STATS } from '../../../support/cli/cli-fixtures.js'
+} from '../../../../src/cli/service-map/traffic-samples.ts'
+import type { NodeRow } from '../../../../src/cli/stats-board.ts'
+import { Percentiles } from '../../../../src/node/diagnostics/percentiles.ts'
+import type { Durations, Party } from '../../../../src/node/diagnostics/traffic.ts'
+import { TrafficTable } from '../../../../src/node/diagnostics/traffic-table.ts'
+import { instanceAt, rowNamed, STATS } from '../../../support/cli/cli-fixtures.ts'
 
 const PROCESS: Party = { kind: 'process', name: '' }
 const service = (name: string): Party => ({ kind: 'service', name })

@@ -1,9 +1,9 @@
 /** The service map shows running and waiting calls, also if they began before it was opened. Virtual time. */
 import { expect, it } from 'vitest'
-import { renderMapTable } from '../../../../src/cli/service-map/service-map-table.js'
-import type { ServiceMapView } from '../../../../src/cli/service-map/service-map-view.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { watchMap } from '../../../sim/diagnostics/incident-tools.js'
+import { renderMapTable } from '../../../../src/cli/service-map/service-map-table.ts'
+import type { ServiceMapView } from '../../../../src/cli/service-map/service-map-view.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { watchMap } from '../../../sim/diagnostics/incident-tools.ts'
 
 const ignore = (): void => {}
 const LONG = { timeout: 600_000 }

@@ -1,7 +1,7 @@
 /** The web `Request` that the option `headers` receives from a Node.js server. */
 import type { IncomingMessage } from 'node:http'
 import { expect, it } from 'vitest'
-import { requestOf } from '../../../../src/http/adapters/web-request.js'
+import { requestOf } from '../../../../src/http/adapters/web-request.ts'
 
 const request = (headers: object): Request =>
   requestOf({ method: 'PUT', headers, socket: {} } as IncomingMessage, '/a/../orders?q=a b')

@@ -2,14 +2,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
-import { budgetOf } from '../../../../src/base/memory-budget.js'
-import type { Inbound } from '../../../../src/http/adapters/inbound.js'
-import { createGateway, type Gateway } from '../../../../src/http/index.js'
-import { createRouteCaller } from '../../../../src/http/route-caller.js'
-import { routesOf } from '../../../../src/http/routes.js'
-import { defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { assumeHeapLimit } from '../../../support/heap-limit.js'
+import { budgetOf } from '../../../../src/base/memory-budget.ts'
+import type { Inbound } from '../../../../src/http/adapters/inbound.ts'
+import { createGateway, type Gateway } from '../../../../src/http/index.ts'
+import { createRouteCaller } from '../../../../src/http/route-caller.ts'
+import { routesOf } from '../../../../src/http/routes.ts'
+import { defineService, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { assumeHeapLimit } from '../../../support/heap-limit.ts'
 
 const input = z.object({ text: z.string() })
 const Notes = defineService(

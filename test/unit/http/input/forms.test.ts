@@ -2,10 +2,10 @@
 import { PassThrough } from 'node:stream'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../../src/http/index.js'
-import { readBody } from '../../../../src/http/input/body.js'
-import { type Contract, defineService, method } from '../../../../src/index.js'
-import { bodyGateway, MULTIPART, multipart, part, streamed, URL_ENCODED } from '../../../support/http/http-bodies.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { readBody } from '../../../../src/http/input/body.ts'
+import { type Contract, defineService, method } from '../../../../src/index.ts'
+import { bodyGateway, MULTIPART, multipart, part, streamed, URL_ENCODED } from '../../../support/http/http-bodies.ts'
 
 const Bytes = z.instanceof(Uint8Array)
 const FileHead = z.object({ name: z.string(), type: z.string() })

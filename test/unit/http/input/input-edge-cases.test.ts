@@ -1,9 +1,9 @@
 /** Input for schemas that JSON Schema describes only in part, and form controls that send little or nothing. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../../src/http/index.js'
-import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -1,10 +1,10 @@
 /** How the input of a call is built from the fields of a form. */
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { inputOf } from '../../../../src/http/input/input.js'
-import { Form, pairsOf } from '../../../../src/http/input/params.js'
-import { routesOf } from '../../../../src/http/routes.js'
-import { defineService, method } from '../../../../src/index.js'
+import { inputOf } from '../../../../src/http/input/input.ts'
+import { Form, pairsOf } from '../../../../src/http/input/params.ts'
+import { routesOf } from '../../../../src/http/routes.ts'
+import { defineService, method } from '../../../../src/index.ts'
 
 it('a checkbox that has a hidden field of the same name is one boolean, but only in a form', () => {
   const save = method({ http: 'POST /', input: z.object({ isOn: z.boolean() }) })

@@ -1,8 +1,8 @@
 /** JSON bodies are understood exactly, or refused with their cause. */
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { method } from '../../../../src/index.js'
-import { bodyGateway, JSON_BODY } from '../../../support/http/http-bodies.js'
+import { method } from '../../../../src/index.ts'
+import { bodyGateway, JSON_BODY } from '../../../support/http/http-bodies.ts'
 
 const ANY = method({ http: 'POST /', input: z.looseObject({}) })
 

@@ -1,8 +1,8 @@
 /** A JSON part of a multipart form is parsed or refused, and a file reaches only a field that takes a file. */
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { method } from '../../../../src/index.js'
-import { bodyGateway, MULTIPART, multipart, part } from '../../../support/http/http-bodies.js'
+import { method } from '../../../../src/index.ts'
+import { bodyGateway, MULTIPART, multipart, part } from '../../../support/http/http-bodies.ts'
 
 const FileHead = z.object({ name: z.string(), type: z.string() })
 const UploadedFile = FileHead.extend({ bytes: z.instanceof(Uint8Array) })

@@ -1,8 +1,8 @@
 /** The multipart parser gives the same parts however the body is split, and never hangs on a damaged body. */
 import { expect, it } from 'vitest'
-import { partsOf } from '../../../../src/http/input/multipart.js'
-import { Problem } from '../../../../src/http/responses/problem.js'
-import { multipart, part } from '../../../support/http/http-bodies.js'
+import { partsOf } from '../../../../src/http/input/multipart.ts'
+import { Problem } from '../../../../src/http/responses/problem.ts'
+import { multipart, part } from '../../../support/http/http-bodies.ts'
 
 const LIKE_A_BOUNDARY = '\r\r\n-\r\n--Xy\r\n--X\xff--XyZ\r\n'
 const BODY = multipart(

@@ -1,9 +1,9 @@
 /** Which POST requests of web pages the gateway refuses, and what it advises. Forms are in `forms.test.ts`. */
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import type { GatewayOptions } from '../../../../src/http/index.js'
-import { type HttpOptions, method } from '../../../../src/index.js'
-import { bodyGateway, JSON_BODY } from '../../../support/http/http-bodies.js'
+import type { GatewayOptions } from '../../../../src/http/index.ts'
+import { type HttpOptions, method } from '../../../../src/index.ts'
+import { bodyGateway, JSON_BODY } from '../../../support/http/http-bodies.ts'
 
 const OTHER = { origin: 'https://other.test', 'sec-fetch-site': 'cross-site' }
 const NOTHING = new Uint8Array()

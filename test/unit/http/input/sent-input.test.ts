@@ -2,9 +2,9 @@
 import { type } from 'arktype'
 import { afterEach, beforeEach, describe, expect, it, type MockInstance, vi } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../../src/http/index.js'
-import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 type Input = StandardSchemaV1
 

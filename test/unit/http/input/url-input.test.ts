@@ -6,10 +6,10 @@ import { ObjectId } from 'bson'
 import qs from 'qs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import type { StandardSchemaV1 } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { startEcho } from '../../../support/http/http-echo.js'
-import { json } from '../../../support/http/http-shop.js'
+import type { StandardSchemaV1 } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { startEcho } from '../../../support/http/http-echo.ts'
+import { json } from '../../../support/http/http-shop.ts'
 
 let net: TestNetwork
 beforeEach(() => {

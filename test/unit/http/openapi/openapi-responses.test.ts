@@ -1,9 +1,9 @@
 /** Compares the responses in the OpenAPI document with real responses, and checks the names of its components. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway, setResponse } from '../../../../src/http/index.js'
-import { type Contract, defineService, method, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway, setResponse } from '../../../../src/http/index.ts'
+import { type Contract, defineService, method, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 interface Document {
   readonly paths: Record<string, Record<string, { responses: Record<string, { content?: object }> }>>

@@ -1,7 +1,7 @@
 /** The gateway writes dates itself, and must give the text of `JSON.stringify`. */
 import { expect, it } from 'vitest'
-import { tryDateText } from '../../../../src/http/date-text.js'
-import { toJson } from '../../../../src/http/values.js'
+import { tryDateText } from '../../../../src/http/date-text.ts'
+import { toJson } from '../../../../src/http/values.ts'
 
 it('a date from the years 1 to 9999 has the text of toJSON', () => {
   const wrong: string[] = []

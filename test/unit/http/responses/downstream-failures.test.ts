@@ -2,9 +2,9 @@
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../../src/http/index.js'
-import { type Contract, defineService, isShoalError, method, RpcError, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { type Contract, defineService, isShoalError, method, RpcError, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 type Definition = Contract['methods'][string]
 type Failure = 'absent' | 'overloaded' | 'slow' | 'crashed' | 'throwing' | 'denied'

@@ -1,10 +1,10 @@
 /** The add-ons and events decide by error codes and structured fields, so that the wording of messages can change. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { problemOfCall } from '../../../../src/http/responses/problem.js'
-import { type Route, routesOf } from '../../../../src/http/routes.js'
-import { defineService, method, RpcError } from '../../../../src/index.js'
-import { runOnce } from '../../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { problemOfCall } from '../../../../src/http/responses/problem.ts'
+import { type Route, routesOf } from '../../../../src/http/routes.ts'
+import { defineService, method, RpcError } from '../../../../src/index.ts'
+import { runOnce } from '../../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -1,10 +1,10 @@
 /** Tests how binary data and application types are written in responses. */
 import { Readable } from 'node:stream'
 import { expect, it, onTestFinished } from 'vitest'
-import { createGateway } from '../../../../src/http/index.js'
-import { toJson } from '../../../../src/http/values.js'
-import { defineService, method, stream } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { toJson } from '../../../../src/http/values.ts'
+import { defineService, method, stream } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 class Box {
   readonly #data: unknown

@@ -1,8 +1,8 @@
 /** The response headers of a stream that fails over before its first item. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { createGateway, setResponse } from '../../../../src/http/index.js'
-import { defineService, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway, setResponse } from '../../../../src/http/index.ts'
+import { defineService, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const Reports = defineService(
   'reports',

@@ -1,9 +1,9 @@
 /** The status and headers that handlers set with `setResponse`, and the charset of text responses. */
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type ResponseOptions, setResponse } from '../../../../src/http/index.js'
-import { addReplyMetadata, type Contract, defineService, method, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway, type ResponseOptions, setResponse } from '../../../../src/http/index.ts'
+import { addReplyMetadata, type Contract, defineService, method, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -1,9 +1,9 @@
 /** Shared feeds in random histories with changing prices and moving keys. `SEED=N` replays a history. Virtual time. */
 import { expect, it, vi } from 'vitest'
-import { type Random, randomInt, seededRandom } from '../../../../src/base/random.js'
-import { feedCounts } from '../../../support/http/feed-source.js'
-import { type Page, type PriceCall, PriceFeeds, Prices } from '../../../support/http/price-feeds.js'
-import { seeds, TEST_SEED } from '../../../support/suite-size.js'
+import { type Random, randomInt, seededRandom } from '../../../../src/base/random.ts'
+import { feedCounts } from '../../../support/http/feed-source.ts'
+import { type Page, type PriceCall, PriceFeeds, Prices } from '../../../support/http/price-feeds.ts'
+import { seeds, TEST_SEED } from '../../../support/suite-size.ts'
 
 const KEYS = ['x', 'y']
 const INSTANCES = ['a', 'b', 'c']

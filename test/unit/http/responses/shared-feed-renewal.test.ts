@@ -1,7 +1,7 @@
 /** When the gateway renews an outdated shared call, and what viewers get when they are handed over. Virtual time. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { feedCounts } from '../../../support/http/feed-source.js'
-import { type Page, PriceFeeds, Prices } from '../../../support/http/price-feeds.js'
+import { feedCounts } from '../../../support/http/feed-source.ts'
+import { type Page, PriceFeeds, Prices } from '../../../support/http/price-feeds.ts'
 
 const KEY = 'lot'
 /** Longer than the first backoff of a failed call. */

@@ -1,7 +1,7 @@
 /** Server-sent events across restarts, streams that a drain ends, and the time limits of transfers. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
-import { createGateway, type GatewayOptions, setResponse } from '../../../../src/http/index.js'
+import { createGateway, type GatewayOptions, setResponse } from '../../../../src/http/index.ts'
 import {
   currentCall,
   defineService,
@@ -10,8 +10,8 @@ import {
   RpcError,
   type Stream,
   stream,
-} from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+} from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const FETCH_CLIENT = { accept: 'text/event-stream' }
 /** The headers that a browser sends for an `EventSource`. */

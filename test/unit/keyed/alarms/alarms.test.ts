@@ -1,7 +1,7 @@
 /** When and where the alarms of `shoal/keyed` run, and how they stop. Virtual time. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { keyedState, withAlarms } from '../../../../src/keyed/index.js'
-import { outcomeOf } from '../../../support/add-ons/keyed-scene.js'
+import { keyedState, withAlarms } from '../../../../src/keyed/index.ts'
+import { outcomeOf } from '../../../support/add-ons/keyed-scene.ts'
 import {
   fail,
   type Handler,
@@ -11,7 +11,7 @@ import {
   Lots,
   MAIL_DUE,
   removeMail,
-} from '../../../support/add-ons/keyed-store-scene.js'
+} from '../../../support/add-ons/keyed-store-scene.ts'
 
 let scene: KeyedStoreScene
 let net: KeyedStoreScene['net']

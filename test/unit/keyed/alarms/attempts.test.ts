@@ -1,8 +1,8 @@
 /** The tracking of attempts: which attempts get a record, how a record delays an alarm, and when it is removed. */
 import { beforeEach, describe, expect, it } from 'vitest'
-import type { NodeClock, ShoalNode } from '../../../../src/index.js'
-import { type KeyedStore, memoryStore, withAlarms } from '../../../../src/keyed/index.js'
-import type { Attempt, AttemptStore } from '../../../../src/keyed/stores/store.js'
+import type { NodeClock, ShoalNode } from '../../../../src/index.ts'
+import { type KeyedStore, memoryStore, withAlarms } from '../../../../src/keyed/index.ts'
+import type { Attempt, AttemptStore } from '../../../../src/keyed/stores/store.ts'
 import {
   fail,
   type Handler,
@@ -11,7 +11,7 @@ import {
   Lots,
   MAIL_DUE,
   removeMail,
-} from '../../../support/add-ons/keyed-store-scene.js'
+} from '../../../support/add-ons/keyed-store-scene.ts'
 
 let scene: KeyedStoreScene
 let tracked: Required<KeyedStore> & AttemptStore

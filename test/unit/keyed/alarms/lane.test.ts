@@ -1,8 +1,8 @@
 /** The queues, concurrency slots and backoffs of one alarm name, on a clock that the test sets. */
 import { setImmediate } from 'node:timers/promises'
 import { beforeEach, expect, it } from 'vitest'
-import { Lane, type Outcome } from '../../../../src/keyed/alarms/lane.js'
-import { hang } from '../../../support/add-ons/keyed-store-scene.js'
+import { Lane, type Outcome } from '../../../../src/keyed/alarms/lane.ts'
+import { hang } from '../../../support/add-ons/keyed-store-scene.ts'
 
 let now: number
 let started: string[]

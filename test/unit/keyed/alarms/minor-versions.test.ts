@@ -1,14 +1,14 @@
 /** Keyed state under the default `versions`, while instances of two minor versions run. Virtual time. */
 import { beforeEach, expect, it } from 'vitest'
-import { defineService } from '../../../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore } from '../../../../src/keyed/index.js'
+import { defineService } from '../../../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore } from '../../../../src/keyed/index.ts'
 import {
   type Handler,
   KeyedStoreScene,
   type Lot,
   MAIL_DUE,
   removeMail,
-} from '../../../support/add-ons/keyed-store-scene.js'
+} from '../../../support/add-ons/keyed-store-scene.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, index) => `k${index}`)
 

@@ -1,7 +1,7 @@
 /** When a scan ends, while rows keep becoming due behind its cursor. */
 import { expect, it } from 'vitest'
-import type { DueRow } from '../../../../src/keyed/stores/store.js'
-import { KeyedStoreScene } from '../../../support/add-ons/keyed-store-scene.js'
+import type { DueRow } from '../../../../src/keyed/stores/store.ts'
+import { KeyedStoreScene } from '../../../support/add-ons/keyed-store-scene.ts'
 
 /** Returns the number of polls of each finished scan. Behind `oldPolls` polls of old rows, new rows never run out. */
 async function pollsOfScans(oldPolls: number): Promise<number[]> {

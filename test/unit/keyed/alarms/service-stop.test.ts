@@ -1,8 +1,8 @@
 /** How `stop` and `deactivate` of a service treat its running alarms. Virtual time. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import type { ProvideOptions } from '../../../../src/index.js'
-import { memoryStore } from '../../../../src/keyed/index.js'
-import type { AttemptStore } from '../../../../src/keyed/stores/store.js'
+import type { ProvideOptions } from '../../../../src/index.ts'
+import { memoryStore } from '../../../../src/keyed/index.ts'
+import type { AttemptStore } from '../../../../src/keyed/stores/store.ts'
 import {
   fail,
   type Handler,
@@ -11,7 +11,7 @@ import {
   Lots,
   MAIL_DUE,
   removeMail,
-} from '../../../support/add-ons/keyed-store-scene.js'
+} from '../../../support/add-ons/keyed-store-scene.ts'
 
 let scene: KeyedStoreScene
 let net: KeyedStoreScene['net']

@@ -1,13 +1,13 @@
 /** An alarm that another update sets while its handler runs, and the handlers that must still finish. Virtual time. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { withAlarms } from '../../../../src/keyed/index.js'
+import { withAlarms } from '../../../../src/keyed/index.ts'
 import {
   type Handler,
   KeyedStoreScene,
   type Lot,
   MAIL_DUE,
   removeMail,
-} from '../../../support/add-ons/keyed-store-scene.js'
+} from '../../../support/add-ons/keyed-store-scene.ts'
 
 const WORK_MS = 2_000
 

@@ -1,14 +1,14 @@
 /** `withAlarms` changes only the alarms that it names, and refuses times that are not timestamps. */
 import { expect, it, vi } from 'vitest'
 import { z } from 'zod'
-import { keyedState, memoryStore, withAlarms } from '../../../../src/keyed/index.js'
-import { KeyedScene, Lists } from '../../../support/add-ons/keyed-scene.js'
+import { keyedState, memoryStore, withAlarms } from '../../../../src/keyed/index.ts'
+import { KeyedScene, Lists } from '../../../support/add-ons/keyed-scene.ts'
 
 const SOON = Date.UTC(2029, 0)
 const LATER = Date.UTC(2030, 0)
 
 vi.resetModules()
-const secondCopy = await import('../../../../src/keyed/alarms/alarms.js')
+const secondCopy = await import('../../../../src/keyed/alarms/alarms.ts')
 
 function assignAfterwards(): object {
   const game = withAlarms<{ $alarms?: Record<string, number> }>({}, { expire: undefined })

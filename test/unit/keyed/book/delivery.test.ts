@@ -1,9 +1,9 @@
 /** How emitted events reach their required groups and the other subscribers. Virtual time. */
 import { beforeEach, describe, expect, it } from 'vitest'
-import { type ContractEvent, currentCall } from '../../../../src/index.js'
-import type { KeyedStore } from '../../../../src/keyed/index.js'
-import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
-import { type Attempt, failHandler, OutboxScene, paid, type Server } from '../../../support/add-ons/outbox-scene.js'
+import { type ContractEvent, currentCall } from '../../../../src/index.ts'
+import type { KeyedStore } from '../../../../src/keyed/index.ts'
+import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.ts'
+import { type Attempt, failHandler, OutboxScene, paid, type Server } from '../../../support/add-ons/outbox-scene.ts'
 
 let scene: OutboxScene
 let net: OutboxScene['net']

@@ -1,10 +1,10 @@
 /** What `emit` saves and refuses, and the IDs of its events. Virtual time. */
 import { beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { type ContractEvent, defineService, event, type OutgoingMiddleware } from '../../../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore, withAlarms } from '../../../../src/keyed/index.js'
-import { Orders, OutboxScene, paid, placed, type Server } from '../../../support/add-ons/outbox-scene.js'
-import { rejection } from '../../../support/nodes/test-nodes.js'
+import { type ContractEvent, defineService, event, type OutgoingMiddleware } from '../../../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore, withAlarms } from '../../../../src/keyed/index.ts'
+import { Orders, OutboxScene, paid, placed, type Server } from '../../../support/add-ons/outbox-scene.ts'
+import { rejection } from '../../../support/nodes/test-nodes.ts'
 
 let scene: OutboxScene
 let net: OutboxScene['net']

@@ -1,10 +1,10 @@
 /** `updateOnce` behind the HTTP gateway, with the ID from the header `Idempotency-Key`. Virtual time. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../../src/http/index.js'
-import { currentCall, defineService, method } from '../../../../src/index.js'
-import { keyedState, memoryStore } from '../../../../src/keyed/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { currentCall, defineService, method } from '../../../../src/index.ts'
+import { keyedState, memoryStore } from '../../../../src/keyed/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const input = z.object({ amount: z.number() })
 const Wallets = defineService(

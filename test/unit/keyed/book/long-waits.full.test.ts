@@ -1,8 +1,8 @@
 /** Emitted events whose group is absent, slow or broken for a long time. Virtual time. */
 import { beforeEach, expect, it } from 'vitest'
-import { type ContractEvent, defineService } from '../../../../src/index.js'
-import { keyedState } from '../../../../src/keyed/index.js'
-import { failHandler, OutboxScene, paid, type Server } from '../../../support/add-ons/outbox-scene.js'
+import { type ContractEvent, defineService } from '../../../../src/index.ts'
+import { keyedState } from '../../../../src/keyed/index.ts'
+import { failHandler, OutboxScene, paid, type Server } from '../../../support/add-ons/outbox-scene.ts'
 
 let scene: OutboxScene
 let net: OutboxScene['net']

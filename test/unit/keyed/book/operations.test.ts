@@ -1,8 +1,8 @@
 /** `updateOnce` on a key whose operations fit into its row: repeats, errors, limits and `delete`. Virtual time. */
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { defineService } from '../../../../src/index.js'
-import { keyedState, withAlarms } from '../../../../src/keyed/index.js'
+import { defineService } from '../../../../src/index.ts'
+import { keyedState, withAlarms } from '../../../../src/keyed/index.ts'
 import {
   CHANGED,
   DAY_MS,
@@ -11,7 +11,7 @@ import {
   tooLow,
   WalletScene,
   Wallets,
-} from '../../../support/add-ons/wallet-scene.js'
+} from '../../../support/add-ons/wallet-scene.ts'
 
 let scene: WalletScene
 let net: WalletScene['net']

@@ -1,7 +1,7 @@
 /** The receipts into which a busy key moves its operations, and how they expire. Virtual time. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { type KeyedStore, withAlarms } from '../../../../src/keyed/index.js'
-import { DAY_MS, WalletScene } from '../../../support/add-ons/wallet-scene.js'
+import { type KeyedStore, withAlarms } from '../../../../src/keyed/index.ts'
+import { DAY_MS, WalletScene } from '../../../support/add-ons/wallet-scene.ts'
 
 let scene: WalletScene
 let net: WalletScene['net']

@@ -4,9 +4,9 @@
  */
 import { deserialize, serialize } from 'node:v8'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { currentCall } from '../../../../src/index.js'
-import type { SavedRow } from '../../../../src/keyed/index.js'
-import { CHANGED, DAY_MS, EMPTY, type Server, tooLow, WalletScene } from '../../../support/add-ons/wallet-scene.js'
+import { currentCall } from '../../../../src/index.ts'
+import type { SavedRow } from '../../../../src/keyed/index.ts'
+import { CHANGED, DAY_MS, EMPTY, type Server, tooLow, WalletScene } from '../../../support/add-ons/wallet-scene.ts'
 
 const WRITTEN_AT = Date.UTC(2030, 0, 1, 0, 0, 0, 500)
 const LONG_KEY = '€'.repeat(300)

@@ -1,7 +1,7 @@
 /** Many feeds of `shoal/keyed` leave room for updates. Virtual time. */
 import { expect, it } from 'vitest'
-import { keyedState, memoryStore } from '../../../../src/keyed/index.js'
-import { append, KeyedScene, type List, Lists } from '../../../support/add-ons/keyed-scene.js'
+import { keyedState, memoryStore } from '../../../../src/keyed/index.ts'
+import { append, KeyedScene, type List, Lists } from '../../../support/add-ons/keyed-scene.ts'
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 

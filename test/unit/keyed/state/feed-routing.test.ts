@@ -1,8 +1,8 @@
 /** Feeds whose affinity key differs from the key of their state. Virtual time. */
 import { expect, it } from 'vitest'
-import { defineService, method, stream } from '../../../../src/index.js'
-import { keyedState, memoryStore } from '../../../../src/keyed/index.js'
-import { KeyedScene } from '../../../support/add-ons/keyed-scene.js'
+import { defineService, method, stream } from '../../../../src/index.ts'
+import { keyedState, memoryStore } from '../../../../src/keyed/index.ts'
+import { KeyedScene } from '../../../support/add-ons/keyed-scene.ts'
 
 type Args = [affinityKey: string, stateKey: string]
 

@@ -1,9 +1,9 @@
 /** How unused keys share the memory budget. Virtual time. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { budgetOf } from '../../../../src/base/memory-budget.js'
-import { append, KeyedScene } from '../../../support/add-ons/keyed-scene.js'
-import { MIB } from '../../../support/budgets.js'
-import { assumeHeapLimit } from '../../../support/heap-limit.js'
+import { budgetOf } from '../../../../src/base/memory-budget.ts'
+import { append, KeyedScene } from '../../../support/add-ons/keyed-scene.ts'
+import { MIB } from '../../../support/budgets.ts'
+import { assumeHeapLimit } from '../../../support/heap-limit.ts'
 
 /** A cached key takes a quarter of a MiB, because it has both the state and its JSON text. */
 const STATE = ['n'.repeat(MIB / 8)]

@@ -1,18 +1,18 @@
 /** Tests when the end of a feed counts as a failed call in `doctor`, the log and the metrics. Virtual time. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
-import type { ShoalNode } from '../../../../src/index.js'
-import { type KeyedStore, memoryStore } from '../../../../src/keyed/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { probe } from '../../../sim/diagnostics/incident-tools.js'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.ts'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { type KeyedStore, memoryStore } from '../../../../src/keyed/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { probe } from '../../../sim/diagnostics/incident-tools.ts'
 import {
   bidOnEveryLot,
   type LotsOptions,
   provideLots,
   watchWithGateway,
   watchWithStub,
-} from '../../../support/observability/live-viewers.js'
+} from '../../../support/observability/live-viewers.ts'
 
 const MOVED = "a key of 'lots' is leaving this node, so watch it again"
 

@@ -1,8 +1,8 @@
 /** `JSON.rawJSON` looks like a plain object, but a copy of it has other JSON. */
 import { expect, it } from 'vitest'
-import { withAlarms } from '../../../../src/keyed/index.js'
-import { append, KeyedScene } from '../../../support/add-ons/keyed-scene.js'
-import { KeyedStoreScene, type Lot } from '../../../support/add-ons/keyed-store-scene.js'
+import { withAlarms } from '../../../../src/keyed/index.ts'
+import { append, KeyedScene } from '../../../support/add-ons/keyed-scene.ts'
+import { KeyedStoreScene, type Lot } from '../../../support/add-ons/keyed-store-scene.ts'
 
 const DIGITS = '98765432109876543210'
 const raw = (JSON as JSON & { rawJSON(text: string): Lot }).rawJSON(DIGITS)

@@ -1,7 +1,7 @@
 /** Reads, feeds and the eviction of keys in `shoal/keyed`. Virtual time. */
 import { getEventListeners } from 'node:events'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { append, KeyedScene, Lists, outcomeOf } from '../../../support/add-ons/keyed-scene.js'
+import { append, KeyedScene, Lists, outcomeOf } from '../../../support/add-ons/keyed-scene.ts'
 
 let scene: KeyedScene
 let net: KeyedScene['net']

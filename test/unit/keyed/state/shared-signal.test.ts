@@ -1,9 +1,9 @@
 /** Node.js can warn of a leak if a signal has more than ten listeners, and one call or signal often has more feeds. */
 import { getEventListeners } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
-import { defineService, method } from '../../../../src/index.js'
-import { keyedState, memoryStore } from '../../../../src/keyed/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method } from '../../../../src/index.ts'
+import { keyedState, memoryStore } from '../../../../src/keyed/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 it('feeds that share a signal add one listener to it, and all remaining feeds fail when it is aborted', async () => {
   const net = createTestNetwork()

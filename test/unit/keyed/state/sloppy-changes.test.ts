@@ -1,8 +1,8 @@
 /** `keyedState` refuses code in sloppy mode, which would ignore an assignment to a state, and no other code. */
 import { compileFunction, createContext } from 'node:vm'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import { keyedState, memoryStore } from '../../../../src/keyed/index.js'
-import { KeyedStoreScene, Lots } from '../../../support/add-ons/keyed-store-scene.js'
+import { keyedState, memoryStore } from '../../../../src/keyed/index.ts'
+import { KeyedStoreScene, Lots } from '../../../support/add-ons/keyed-store-scene.ts'
 
 const REMEDY = "put 'use strict' at the top"
 let args: unknown[]

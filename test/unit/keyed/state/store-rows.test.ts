@@ -1,8 +1,8 @@
 /** The rows that `shoal/keyed` keeps in a store: their alarms, migrations and deletion. Virtual time. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { withAlarms } from '../../../../src/keyed/index.js'
-import { outcomeOf } from '../../../support/add-ons/keyed-scene.js'
-import { fail, KeyedStoreScene, type Lot, MAIL_DUE } from '../../../support/add-ons/keyed-store-scene.js'
+import { withAlarms } from '../../../../src/keyed/index.ts'
+import { outcomeOf } from '../../../support/add-ons/keyed-scene.ts'
+import { fail, KeyedStoreScene, type Lot, MAIL_DUE } from '../../../support/add-ons/keyed-store-scene.ts'
 
 let scene: KeyedStoreScene
 let net: KeyedStoreScene['net']

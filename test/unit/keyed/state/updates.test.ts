@@ -1,8 +1,8 @@
 /** How `shoal/keyed` batches, retries and answers updates. Virtual time. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, detached } from '../../../../src/index.js'
-import { append, KeyedScene, type List, Lists, outcomeOf } from '../../../support/add-ons/keyed-scene.js'
+import { currentCall, detached } from '../../../../src/index.ts'
+import { append, KeyedScene, type List, Lists, outcomeOf } from '../../../support/add-ons/keyed-scene.ts'
 
 let scene: KeyedScene
 let net: KeyedScene['net']

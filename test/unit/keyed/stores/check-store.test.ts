@@ -1,7 +1,7 @@
 /** `checkStore` with stores that each have one mistake. */
 import { expect, it } from 'vitest'
-import { checkStore, type KeyedStore, memoryStore, type SavedRow } from '../../../../src/keyed/index.js'
-import type { DueRow } from '../../../../src/keyed/stores/store.js'
+import { checkStore, type KeyedStore, memoryStore, type SavedRow } from '../../../../src/keyed/index.ts'
+import type { DueRow } from '../../../../src/keyed/stores/store.ts'
 
 /** Returns the methods that replace those of a correct store. */
 type Variant = (store: Required<KeyedStore>) => Partial<KeyedStore>

@@ -1,6 +1,6 @@
 /** The parts of `postgresStore` that need no database. `test/databases` tests its SQL. */
 import { expect, it, vi } from 'vitest'
-import { postgresStore } from '../../../../src/keyed/index.js'
+import { postgresStore } from '../../../../src/keyed/index.ts'
 
 const pool = { query: async () => ({ rows: [] }) }
 

@@ -1,6 +1,6 @@
 /** What happens to the saves of a group that fails. `test/databases` runs the statement of a group. */
 import { expect, it, vi } from 'vitest'
-import { groupSaves } from '../../../../src/keyed/stores/query-groups.js'
+import { groupSaves } from '../../../../src/keyed/stores/query-groups.ts'
 
 const ROW = { json: '1', version: 1, shape: 0, dueAt: null, alarms: null }
 

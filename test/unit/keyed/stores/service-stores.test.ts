@@ -1,9 +1,9 @@
 /** An instance starts only if its stores can write, and does not run beside an earlier instance with another store. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { defineService, method, type ProvideOptions } from '../../../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore } from '../../../../src/keyed/index.js'
-import { addBackend, connectionTo } from '../../../../src/keyed/stores/backend.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method, type ProvideOptions } from '../../../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore } from '../../../../src/keyed/index.ts'
+import { addBackend, connectionTo } from '../../../../src/keyed/stores/backend.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const cartsOf = (version: string) => defineService('carts', { version }, { add: method<[id: string], number>() })
 const Carts = cartsOf('1.0.0')

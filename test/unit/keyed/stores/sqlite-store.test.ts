@@ -4,12 +4,12 @@ import { dirname, join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { defineService, method } from '../../../../src/index.js'
-import { checkStore, keyedState, sqliteStore } from '../../../../src/keyed/index.js'
-import { attemptsOf } from '../../../../src/keyed/stores/store.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { backendOf, heldOpen } from '../../../support/add-ons/store-backends.js'
-import { temporaryFolder } from '../../../support/temporary-file.js'
+import { defineService, method } from '../../../../src/index.ts'
+import { checkStore, keyedState, sqliteStore } from '../../../../src/keyed/index.ts'
+import { attemptsOf } from '../../../../src/keyed/stores/store.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { backendOf, heldOpen } from '../../../support/add-ons/store-backends.ts'
+import { temporaryFolder } from '../../../support/temporary-file.ts'
 
 /** Every later release must open this file. Never change this text. */
 const STORED_BY_3_0 = `

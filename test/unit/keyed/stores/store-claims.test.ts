@@ -1,8 +1,8 @@
 /** Two services of one process must not keep their state in the same rows by accident. */
 import { expect, it } from 'vitest'
-import { defineService } from '../../../../src/index.js'
-import { type KeyedStore, keyedState, memoryStore, postgresStore } from '../../../../src/keyed/index.js'
-import { KeyedScene } from '../../../support/add-ons/keyed-scene.js'
+import { defineService } from '../../../../src/index.ts'
+import { type KeyedStore, keyedState, memoryStore, postgresStore } from '../../../../src/keyed/index.ts'
+import { KeyedScene } from '../../../support/add-ons/keyed-scene.ts'
 
 type Stores = () => [KeyedStore, KeyedStore]
 

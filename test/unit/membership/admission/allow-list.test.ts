@@ -1,6 +1,6 @@
 /** A starting node whose own `allow` list excludes the members behind its seeds. Runs in virtual time. */
 import { expect, it } from 'vitest'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 it('a node whose allow list excludes all members reports that, and is ready only after readyAloneAfter', async () => {
   await using net = createTestNetwork()

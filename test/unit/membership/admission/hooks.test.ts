@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { type AdmissionHooks, askAdmissionHook, type Refusal } from '../../../../src/membership/admission/hooks.js'
-import type { Question } from '../../../../src/membership/core/effects.js'
-import { faultOf } from '../../../../src/membership/fault.js'
-import { resolveAllowList } from '../../../../src/membership/net/allow-list.js'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { type AdmissionHooks, askAdmissionHook, type Refusal } from '../../../../src/membership/admission/hooks.ts'
+import type { Question } from '../../../../src/membership/core/effects.ts'
+import { faultOf } from '../../../../src/membership/fault.ts'
+import { resolveAllowList } from '../../../../src/membership/net/allow-list.ts'
 
 const question: Question = { kind: 'merge', merge: { address: 'a:1', initiator: true, members: [] } }
 

@@ -1,13 +1,13 @@
 /** Admission hooks and the allow list. While a hook is pending, the core keeps running and delays only that update. */
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.js'
-import { VERDICTS_MAX } from '../../../../src/membership/admission/pending.js'
+import { EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.ts'
+import { VERDICTS_MAX } from '../../../../src/membership/admission/pending.ts'
 import {
   decodePushPull,
   decodeStream,
   type HarnessOptions,
   SwimHarness,
-} from '../../../support/membership/swim-harness.js'
+} from '../../../support/membership/swim-harness.ts'
 
 const CONFIG = { pushPullIntervalMs: 1e9 }
 

@@ -1,6 +1,6 @@
 /** The pings that search for seeds and restarted nodes, on nodes with an `admitMerge` hook. Runs in virtual time. */
 import { expect, it, onTestFinished } from 'vitest'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 it.each(['seed', 'joiner'])('two nodes stay apart until the admitMerge hook of the %s accepts', async (side) => {
   const net = createTestNetwork({ seed: 1 })

@@ -1,10 +1,10 @@
 /** A node whose address changes while it runs, or which advertises an unreachable address. Runs in virtual time. */
 import { expect, it } from 'vitest'
-import { AddressMonitor } from '../../../../src/membership/advertise/monitor.js'
-import type { Notice } from '../../../../src/membership/core/effects.js'
-import type { Alive, Dead, PacketMessage } from '../../../../src/membership/wire/messages.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { SwimHarness } from '../../../support/membership/swim-harness.js'
+import { AddressMonitor } from '../../../../src/membership/advertise/monitor.ts'
+import type { Notice } from '../../../../src/membership/core/effects.ts'
+import type { Alive, Dead, PacketMessage } from '../../../../src/membership/wire/messages.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
+import { SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const UNCHANGING_HOST = {
   localAddresses: () => ['127.0.0.1', '172.17.0.1', '10.0.0.9', '10.1.0.9'],

@@ -2,8 +2,8 @@
 import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
 import { beforeEach, expect, it, vi } from 'vitest'
-import { parseBind } from '../../../../src/base/port-range.js'
-import { resolveBind } from '../../../../src/membership/advertise/resolve.js'
+import { parseBind } from '../../../../src/base/port-range.ts'
+import { resolveBind } from '../../../../src/membership/advertise/resolve.ts'
 
 const on = (...addresses: string[]): object[] =>
   addresses.map((address) => ({ address, family: address.includes(':') ? 'IPv6' : 'IPv4', internal: false }))

@@ -2,10 +2,10 @@
 import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { followAddress } from '../../../../src/membership/advertise/follow.js'
-import { resolveAdvertise } from '../../../../src/membership/advertise/resolve.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { fakeLookup } from '../../../support/network/fake-lookup.js'
+import { followAddress } from '../../../../src/membership/advertise/follow.ts'
+import { resolveAdvertise } from '../../../../src/membership/advertise/resolve.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
+import { fakeLookup } from '../../../support/network/fake-lookup.ts'
 
 const [OWN, OLD, NEW] = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
 const bind = { host: OWN, port: 1 }

@@ -1,6 +1,6 @@
 /** Choosing the address to advertise, from the default route and from the route to a peer. */
 import { expect, it } from 'vitest'
-import { bestOf, ownAddress } from '../../../../src/membership/advertise/interfaces.js'
+import { bestOf, ownAddress } from '../../../../src/membership/advertise/interfaces.ts'
 
 const INTERFACES = [
   { device: 'bridge', address: '172.17.0.1', isTunnel: false },

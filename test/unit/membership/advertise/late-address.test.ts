@@ -1,7 +1,7 @@
 /** A host whose addresses and DNS become available after the process has started. Runs in virtual time. */
 import { expect, it } from 'vitest'
-import { untilBindable } from '../../../../src/membership/advertise/resolve.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+import { untilBindable } from '../../../../src/membership/advertise/resolve.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
 
 interface Booting {
   /** The times at which the network comes up and at which the socket can be bound. */

@@ -1,8 +1,8 @@
 /** The address that a node advertises after its host has lost or changed its network. Runs in virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { AddressMonitor } from '../../../../src/membership/advertise/monitor.js'
-import { faultOf } from '../../../../src/membership/fault.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+import { AddressMonitor } from '../../../../src/membership/advertise/monitor.ts'
+import { faultOf } from '../../../../src/membership/fault.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
 
 const [LOOPBACK, HOME, OFFICE, BRIDGE] = ['127.0.0.1', '192.168.1.20', '10.0.0.20', '172.17.0.1']
 

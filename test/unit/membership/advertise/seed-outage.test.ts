@@ -3,14 +3,14 @@
  * network at first, and the workers join through the private network. An address is wrong if the main network is closed.
  */
 import { describe, expect, it } from 'vitest'
-import { defineService, isShoalError, method, type ShoalNode } from '../../../../src/index.js'
+import { defineService, isShoalError, method, type ShoalNode } from '../../../../src/index.ts'
 import {
   mainAddress,
   privateAddress,
   VirtualHosts,
   type VirtualProcess,
-} from '../../../support/network/virtual-hosts.js'
-import { cases } from '../../../support/suite-size.js'
+} from '../../../support/network/virtual-hosts.ts'
+import { cases } from '../../../support/suite-size.ts'
 
 const [SEED_HOST, WORKER_HOST] = [1, 2]
 const PORT = 7_946

@@ -1,9 +1,9 @@
 /** Name conflict resolution on a single node. `test/sim/membership/name-conflicts.test.ts` covers whole clusters. */
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import type { PushNodeState, PushPull } from '../../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { type ExchangeEffect, SwimHarness } from '../../../support/membership/swim-harness.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import type { PushNodeState, PushPull } from '../../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { type ExchangeEffect, SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const RIVAL = Uint8Array.of(10, 0, 7, 7)
 

@@ -3,12 +3,12 @@
  * packets name a victim as their source, so an address is unverified until a reply has arrived from it.
  */
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { encodeCompound } from '../../../../src/membership/wire/compound.js'
-import { encodeMessage } from '../../../../src/membership/wire/encode.js'
-import type { Ping } from '../../../../src/membership/wire/messages.js'
-import { SwimHarness } from '../../../support/membership/swim-harness.js'
-import { compressed, hex } from '../../../support/membership/wire.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { encodeCompound } from '../../../../src/membership/wire/compound.ts'
+import { encodeMessage } from '../../../../src/membership/wire/encode.ts'
+import type { Ping } from '../../../../src/membership/wire/messages.ts'
+import { SwimHarness } from '../../../support/membership/swim-harness.ts'
+import { compressed, hex } from '../../../support/membership/wire.ts'
 
 const VICTIM = { addr: Uint8Array.of(203, 0, 113, 7), port: 53 }
 const AT_VICTIM = '203.0.113.7:53'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { PROFILES, resolveSwimConfig, type SwimConfig, versionsFor } from '../../../../src/membership/core/config.js'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { PROFILES, resolveSwimConfig, type SwimConfig, versionsFor } from '../../../../src/membership/core/config.ts'
 
 function failure(make: () => unknown): Error {
   try {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { NEVER, Timers } from '../../../../src/membership/core/timers.js'
+import { NEVER, Timers } from '../../../../src/membership/core/timers.ts'
 
 it('timers that are due together fire once, in the order of their kinds and not of their deadlines', () => {
   const timers = new Timers()

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { BroadcastQueue } from '../../../../src/membership/gossip/broadcast-queue.js'
-import { TEST_SEED } from '../../../support/suite-size.js'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
+import { BroadcastQueue } from '../../../../src/membership/gossip/broadcast-queue.ts'
+import { TEST_SEED } from '../../../support/suite-size.ts'
 
 const bytes = (length: number, fill = 1): Uint8Array => new Uint8Array(length).fill(fill)
 const relayed = (key: string, payload: Uint8Array) => ({ key, bytes: payload, own: false })

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { SOURCE_FANOUT } from '../../../../src/membership/core/scaling.js'
-import { EagerPush } from '../../../../src/membership/gossip/eager-push.js'
+import { SOURCE_FANOUT } from '../../../../src/membership/core/scaling.ts'
+import { EagerPush } from '../../../../src/membership/gossip/eager-push.ts'
 
 const LAN = { packetsPerSecond: 50, fanout: 3 }
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { utf8Encode } from '../../../../src/base/bytes.js'
-import type { Alive, Dead, User } from '../../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { SwimHarness, shoalBytes, TextPayload } from '../../../support/membership/swim-harness.js'
+import { utf8Encode } from '../../../../src/base/bytes.ts'
+import type { Alive, Dead, User } from '../../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { SwimHarness, shoalBytes, TextPayload } from '../../../support/membership/swim-harness.ts'
 
 const SHOAL = { meta: encodeTags({ _b: 'x' }) }
 const QUIET = { pushPullIntervalMs: 1e9 }

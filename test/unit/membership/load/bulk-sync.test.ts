@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import type { PayloadHandler } from '../../../../src/base/gossip-payload.js'
-import { WIRE_STATE } from '../../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodeStream, SwimHarness, TextPayload } from '../../../support/membership/swim-harness.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import type { PayloadHandler } from '../../../../src/base/gossip-payload.ts'
+import { WIRE_STATE } from '../../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { decodeStream, SwimHarness, TextPayload } from '../../../support/membership/swim-harness.ts'
 
 const SHOAL = { meta: encodeTags({ _b: 'boot-1' }) }
 

@@ -1,9 +1,9 @@
 /** How load control distinguishes a slow processor from packet loss. */
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { WIRE_STATE } from '../../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { SwimHarness } from '../../../support/membership/swim-harness.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { WIRE_STATE } from '../../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const TAGS = { _b: '0'.repeat(20) }
 

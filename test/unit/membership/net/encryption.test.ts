@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
-import { concatBytes, EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.js'
-import { GossipCipher } from '../../../../src/membership/net/cipher.js'
-import { Envelope } from '../../../../src/membership/net/envelope.js'
-import { Keyring } from '../../../../src/membership/net/keyring.js'
-import { decodePacket } from '../../../../src/membership/wire/decode.js'
-import { encodePushPull, encodeStreamUser } from '../../../../src/membership/wire/encode.js'
-import { EncryptedStreamReader, encryptedHeader, streamAad } from '../../../../src/membership/wire/encryption.js'
-import { stripLabel } from '../../../../src/membership/wire/label.js'
+import { concatBytes, EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.ts'
+import { GossipCipher } from '../../../../src/membership/net/cipher.ts'
+import { Envelope } from '../../../../src/membership/net/envelope.ts'
+import { Keyring } from '../../../../src/membership/net/keyring.ts'
+import { decodePacket } from '../../../../src/membership/wire/decode.ts'
+import { encodePushPull, encodeStreamUser } from '../../../../src/membership/wire/encode.ts'
+import { EncryptedStreamReader, encryptedHeader, streamAad } from '../../../../src/membership/wire/encryption.ts'
+import { stripLabel } from '../../../../src/membership/wire/label.ts'
 import {
   base64,
   encryptedEnvelope,
@@ -15,8 +15,8 @@ import {
   KEY_B,
   KEY_C,
   envelopeOf as seal,
-} from '../../../support/membership/gossip-encryption.js'
-import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../../../support/membership/wire.js'
+} from '../../../support/membership/gossip-encryption.ts'
+import { compressed, hex, pushPullSample, toHex, typed, vectors } from '../../../support/membership/wire.ts'
 
 const ping = typed(0, 'ping1')
 const user = encodeStreamUser(utf8Encode('over a stream'))

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { broadcastRoom } from '../../../../src/membership/index.js'
-import { type GossipKey, KEYS_MAX, Keyring } from '../../../../src/membership/net/keyring.js'
-import { base64, KEY_A, KEY_B, KEY_C } from '../../../support/membership/gossip-encryption.js'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { broadcastRoom } from '../../../../src/membership/index.ts'
+import { type GossipKey, KEYS_MAX, Keyring } from '../../../../src/membership/net/keyring.ts'
+import { base64, KEY_A, KEY_B, KEY_C } from '../../../support/membership/gossip-encryption.ts'
 
 function keyOf(byte: number): Uint8Array {
   return new Uint8Array(16).fill(byte)

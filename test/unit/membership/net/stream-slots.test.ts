@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { StreamSlots } from '../../../../src/membership/net/stream-slots.js'
+import { StreamSlots } from '../../../../src/membership/net/stream-slots.ts'
 
 function slotsOf(streams: number, perAddress: number, bytes = 100): StreamSlots {
   return new StreamSlots({ streams, perAddress, bytes })

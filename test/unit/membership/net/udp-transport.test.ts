@@ -1,7 +1,7 @@
 /** How the UDP transport handles the errors of its socket. */
 import { EventEmitter } from 'node:events'
 import { expect, it, vi } from 'vitest'
-import { UdpTransport } from '../../../../src/membership/net/udp-transport.js'
+import { UdpTransport } from '../../../../src/membership/net/udp-transport.ts'
 
 it('an error event of the socket is counted and reported, and later packets still arrive', () => {
   const socket = new EventEmitter()

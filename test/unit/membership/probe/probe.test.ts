@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { suspicionLimits } from '../../../../src/membership/state/suspicion.js'
-import { WIRE_STATE } from '../../../../src/membership/wire/messages.js'
-import { decodePushPull, decodeStream, SwimHarness } from '../../../support/membership/swim-harness.js'
+import { suspicionLimits } from '../../../../src/membership/state/suspicion.ts'
+import { WIRE_STATE } from '../../../../src/membership/wire/messages.ts'
+import { decodePushPull, decodeStream, SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const EMPTY = new Uint8Array(0)
 

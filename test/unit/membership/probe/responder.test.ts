@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { PROFILES } from '../../../../src/membership/core/config.js'
-import type { IndirectPing, Ping } from '../../../../src/membership/wire/messages.js'
-import { decodeStream, PORT, SwimHarness } from '../../../support/membership/swim-harness.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { PROFILES } from '../../../../src/membership/core/config.ts'
+import type { IndirectPing, Ping } from '../../../../src/membership/wire/messages.ts'
+import { decodeStream, PORT, SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const ping = (node: string, seqNo: number, source?: Ping['source']): Ping => ({ type: 'ping', seqNo, node, source })
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { PINGS_MAX } from '../../../../src/membership/probe/user-ping.js'
-import { SwimHarness } from '../../../support/membership/swim-harness.js'
+import { PINGS_MAX } from '../../../../src/membership/probe/user-ping.ts'
+import { SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 it('a user ping reports its round-trip time and updates the rtt of the member', () => {
   const h = SwimHarness.among('a', 'b')

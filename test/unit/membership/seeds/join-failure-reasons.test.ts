@@ -1,8 +1,8 @@
 /** The seed logic classifies a failed join by its `reason`, whatever its message says. */
 import { expect, it } from 'vitest'
-import { PendingJoins } from '../../../../src/membership/pending-joins.js'
-import { absentSeeds, NO_OTHER_NODE, SeedReports } from '../../../../src/membership/seeds/seed.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { PendingJoins } from '../../../../src/membership/pending-joins.ts'
+import { absentSeeds, NO_OTHER_NODE, SeedReports } from '../../../../src/membership/seeds/seed.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const SEED = { seed: 'a:1', address: '10.0.0.1:1' }
 

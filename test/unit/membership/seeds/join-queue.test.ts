@@ -1,11 +1,11 @@
 /** How many addresses of a round `SeedJoiner` joins, and when. Runs in virtual time. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { formatHostPort } from '../../../../src/base/address.js'
-import { seededRandom } from '../../../../src/base/random.js'
-import type { JoinResult } from '../../../../src/membership/index.js'
-import { SeedJoiner, SnapshotMembers } from '../../../../src/membership/seeds/seed-joiner.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+import { formatHostPort } from '../../../../src/base/address.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import type { JoinResult } from '../../../../src/membership/index.ts'
+import { SeedJoiner, SnapshotMembers } from '../../../../src/membership/seeds/seed-joiner.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
 
 const REPLY_MS = 10
 const HOSTS = Array.from({ length: 32 }, (_, index) => `10.0.0.${index}`)

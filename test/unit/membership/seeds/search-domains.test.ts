@@ -1,6 +1,6 @@
 /** Expanding a short name with the search domains of resolv.conf. */
 import { expect, it } from 'vitest'
-import { searchedNames } from '../../../../src/membership/seeds/resolver.js'
+import { searchedNames } from '../../../../src/membership/seeds/resolver.ts'
 
 const POD = 'nameserver 10.96.0.10\nsearch shop.svc.cluster.local svc.cluster.local\noptions timeout:2 ndots:5\n'
 

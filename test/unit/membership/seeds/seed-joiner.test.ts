@@ -1,13 +1,13 @@
 /** Which seeds `SeedJoiner` contacts, and how often. Runs in virtual time. */
 import { expect, it, vi } from 'vitest'
-import { formatHostPort } from '../../../../src/base/address.js'
-import { seededRandom } from '../../../../src/base/random.js'
-import type { JoinResult, Seeds } from '../../../../src/membership/index.js'
-import { checkSeeds } from '../../../../src/membership/seeds/seed.js'
-import { SeedJoiner, SnapshotMembers } from '../../../../src/membership/seeds/seed-joiner.js'
-import { SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { TestResolver } from '../../../support/network/test-resolver.js'
+import { formatHostPort } from '../../../../src/base/address.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import type { JoinResult, Seeds } from '../../../../src/membership/index.ts'
+import { checkSeeds } from '../../../../src/membership/seeds/seed.ts'
+import { SeedJoiner, SnapshotMembers } from '../../../../src/membership/seeds/seed-joiner.ts'
+import { SeedLookup } from '../../../../src/membership/seeds/seed-lookup.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
+import { TestResolver } from '../../../support/network/test-resolver.ts'
 
 interface Given {
   readonly seeds: Seeds

@@ -1,14 +1,14 @@
 /** Which ports a node tries for a seed, and how often it calls a seed function. Runs in virtual time. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.js'
-import { SeedRefresh } from '../../../../src/membership/seeds/seed-refresh.js'
-import { startNode } from '../../../../src/node/create-node.js'
-import type { NodeOptions } from '../../../../src/node/options/options.js'
-import type { ShoalNode } from '../../../../src/node/shoal-node.js'
-import { MemoryHost } from '../../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { SeedRefresh } from '../../../../src/membership/seeds/seed-refresh.ts'
+import { startNode } from '../../../../src/node/create-node.ts'
+import type { NodeOptions } from '../../../../src/node/options/options.ts'
+import type { ShoalNode } from '../../../../src/node/shoal-node.ts'
+import { MemoryHost } from '../../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
 
 /** Unlike `createTestNetwork`, this network lets a test choose ports and seed functions. */
 class Network {

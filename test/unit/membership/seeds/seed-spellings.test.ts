@@ -1,13 +1,13 @@
 /** The forms in which people write seeds, seed lists, advertised addresses and zones, and the mistakes that they make. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { formatHostPort } from '../../../../src/base/address.js'
-import { resolveSettings } from '../../../../src/cli/settings.js'
-import { resolveAdvertise } from '../../../../src/membership/index.js'
-import { checkSeeds, parseSeed } from '../../../../src/membership/seeds/seed.js'
-import { hostsOfSeeds, SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
-import type { NodeOptions } from '../../../../src/node/options/options.js'
-import { type ResolvedOptions, resolveOptions } from '../../../../src/node/options/resolve-options.js'
-import { TestResolver } from '../../../support/network/test-resolver.js'
+import { formatHostPort } from '../../../../src/base/address.ts'
+import { resolveSettings } from '../../../../src/cli/settings.ts'
+import { resolveAdvertise } from '../../../../src/membership/index.ts'
+import { checkSeeds, parseSeed } from '../../../../src/membership/seeds/seed.ts'
+import { hostsOfSeeds, SeedLookup } from '../../../../src/membership/seeds/seed-lookup.ts'
+import type { NodeOptions } from '../../../../src/node/options/options.ts'
+import { type ResolvedOptions, resolveOptions } from '../../../../src/node/options/resolve-options.ts'
+import { TestResolver } from '../../../support/network/test-resolver.ts'
 
 const PORT = 7_946
 const UNEXPANDED = [

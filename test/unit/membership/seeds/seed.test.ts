@@ -1,12 +1,12 @@
 /** Parsing seeds and resolving them to addresses, with a fake DNS resolver. */
 import { expect, it } from 'vitest'
-import { formatHostPort, type HostPort } from '../../../../src/base/address.js'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { seededRandom } from '../../../../src/base/random.js'
-import { isOwnAddress } from '../../../../src/membership/advertise/resolve.js'
-import { checkSeeds, parseSeed, type Seeds } from '../../../../src/membership/seeds/seed.js'
-import { SeedLookup } from '../../../../src/membership/seeds/seed-lookup.js'
-import { ownV6Address, TestResolver } from '../../../support/network/test-resolver.js'
+import { formatHostPort, type HostPort } from '../../../../src/base/address.ts'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { isOwnAddress } from '../../../../src/membership/advertise/resolve.ts'
+import { checkSeeds, parseSeed, type Seeds } from '../../../../src/membership/seeds/seed.ts'
+import { SeedLookup } from '../../../../src/membership/seeds/seed-lookup.ts'
+import { ownV6Address, TestResolver } from '../../../support/network/test-resolver.ts'
 
 const PORT = 7_946
 

@@ -1,7 +1,7 @@
 /** Nodes that share a seed list merge into one cluster after any partition. Runs in virtual time. */
 import { afterEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const WITHIN_MS = 20_000
 

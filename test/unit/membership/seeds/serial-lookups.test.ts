@@ -1,11 +1,11 @@
 /** How many seed names a node resolves at once. Runs in virtual time. */
 import { expect, it, onTestFinished } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.js'
-import { Membership, type Resolver } from '../../../../src/membership/index.js'
-import { MemoryHost } from '../../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { Membership, type Resolver } from '../../../../src/membership/index.ts'
+import { MemoryHost } from '../../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
 
 /** How long the OS waits for a silent name server. It is longer than a round waits for a lookup. */
 const SILENT_MS = 20_000

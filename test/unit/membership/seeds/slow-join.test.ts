@@ -1,6 +1,6 @@
 /** A join on a high-latency link, where every step comes close to its timeout. Runs in virtual time. */
 import { expect, it } from 'vitest'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 it('a join succeeds although its exchanges and admission hooks each take nearly their full timeout', async () => {
   const net = createTestNetwork({ latencyMs: 0 })

@@ -1,15 +1,15 @@
 /** A node whose only seed accepts connections but is too busy to reply, as in a mass start. Runs in virtual time. */
 import { afterEach, expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { seededRandom } from '../../../../src/base/random.js'
-import type { Notice } from '../../../../src/membership/core/effects.js'
-import { Membership } from '../../../../src/membership/index.js'
-import { Envelope } from '../../../../src/membership/net/envelope.js'
-import { encodePushPull } from '../../../../src/membership/wire/encode.js'
-import { MemoryHost } from '../../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import type { Notice } from '../../../../src/membership/core/effects.ts'
+import { Membership } from '../../../../src/membership/index.ts'
+import { Envelope } from '../../../../src/membership/net/envelope.ts'
+import { encodePushPull } from '../../../../src/membership/wire/encode.ts'
+import { MemoryHost } from '../../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
 
 const PORT = 7_946
 const pace = new VirtualTime()

@@ -1,17 +1,17 @@
 /** Which members a snapshot contains, how it is encoded, and which contents the parser accepts. */
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { formatHostPort } from '../../../../src/base/address.js'
-import { seededRandom } from '../../../../src/base/random.js'
-import type { Member, MemberState } from '../../../../src/membership/core/member.js'
-import { SnapshotMembers } from '../../../../src/membership/seeds/seed-joiner.js'
+import { formatHostPort } from '../../../../src/base/address.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import type { Member, MemberState } from '../../../../src/membership/core/member.ts'
+import { SnapshotMembers } from '../../../../src/membership/seeds/seed-joiner.ts'
 import {
   encodeSnapshot,
   membersToKeep,
   parseSnapshot,
   SNAPSHOT_BYTES_MAX,
   SNAPSHOT_MEMBERS_MAX,
-} from '../../../../src/membership/seeds/snapshot.js'
+} from '../../../../src/membership/seeds/snapshot.ts'
 
 function member(name: string, address: string, state: MemberState = 'alive'): Member {
   const rest = {

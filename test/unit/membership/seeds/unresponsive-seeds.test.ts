@@ -1,8 +1,8 @@
 /** When a node reports that it cannot join any seed. */
 import { afterEach, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../../src/index.js'
-import { NO_OTHER_NODE, SeedReports } from '../../../../src/membership/seeds/seed.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { NO_OTHER_NODE, SeedReports } from '../../../../src/membership/seeds/seed.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const networks: ReturnType<typeof createTestNetwork>[] = []
 function newNetwork(): ReturnType<typeof createTestNetwork> {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { SerfGuest } from '../../../../src/membership/serf/serf-guest.js'
-import { encodeSerfIntent, tryDecodeSerfIntent } from '../../../../src/membership/serf/serf-messages.js'
-import { SerfRelay } from '../../../../src/membership/serf/serf-relay.js'
+import { SerfGuest } from '../../../../src/membership/serf/serf-guest.ts'
+import { encodeSerfIntent, tryDecodeSerfIntent } from '../../../../src/membership/serf/serf-messages.ts'
+import { SerfRelay } from '../../../../src/membership/serf/serf-relay.ts'
 
 function guest(): { readonly serf: SerfGuest; readonly announced: string[] } {
   const announced: string[] = []

@@ -4,8 +4,8 @@ import {
   LAMPORT_TIME_MAX,
   tryDecodeSerfIntent,
   tryDecodeSerfState,
-} from '../../../../src/membership/serf/serf-messages.js'
-import { MsgpackWriter } from '../../../../src/membership/wire/msgpack-writer.js'
+} from '../../../../src/membership/serf/serf-messages.ts'
+import { MsgpackWriter } from '../../../../src/membership/wire/msgpack-writer.ts'
 
 const hex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text.replaceAll(' ', ''), 'hex'))
 const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')

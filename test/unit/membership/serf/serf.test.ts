@@ -1,21 +1,21 @@
 /** How a node cooperates with Serf agents. Any member without a boot id tag counts as an agent. */
 import { encode } from '@msgpack/msgpack'
 import { expect, it } from 'vitest'
-import { type HostPort, ipToBytes } from '../../../../src/base/address.js'
-import { utf8Encode } from '../../../../src/base/bytes.js'
+import { type HostPort, ipToBytes } from '../../../../src/base/address.ts'
+import { utf8Encode } from '../../../../src/base/bytes.ts'
 import {
   encodeSerfIntent,
   type SerfIntent,
   tryDecodeSerfIntent,
   tryDecodeSerfState,
-} from '../../../../src/membership/serf/serf-messages.js'
-import { encodeCompound } from '../../../../src/membership/wire/compound.js'
-import { encodeCompressed } from '../../../../src/membership/wire/compress.js'
-import { encodeMessage } from '../../../../src/membership/wire/encode.js'
-import type { PushNodeState } from '../../../../src/membership/wire/messages.js'
-import { MsgpackWriter } from '../../../../src/membership/wire/msgpack-writer.js'
-import { encodeTags, TAG_BOOT_ID } from '../../../../src/membership/wire/tags.js'
-import { SwimHarness, shoalBytes, TextPayload } from '../../../support/membership/swim-harness.js'
+} from '../../../../src/membership/serf/serf-messages.ts'
+import { encodeCompound } from '../../../../src/membership/wire/compound.ts'
+import { encodeCompressed } from '../../../../src/membership/wire/compress.ts'
+import { encodeMessage } from '../../../../src/membership/wire/encode.ts'
+import type { PushNodeState } from '../../../../src/membership/wire/messages.ts'
+import { MsgpackWriter } from '../../../../src/membership/wire/msgpack-writer.ts'
+import { encodeTags, TAG_BOOT_ID } from '../../../../src/membership/wire/tags.ts'
+import { SwimHarness, shoalBytes, TextPayload } from '../../../support/membership/swim-harness.ts'
 
 const SHOAL = encodeTags({ [TAG_BOOT_ID]: '1' })
 const LAN_LEAD_MS = 400

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { createEntry, type MemberEntry } from '../../../../src/membership/core/member.js'
-import { MemberTable } from '../../../../src/membership/state/member-table.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
+import { createEntry, type MemberEntry } from '../../../../src/membership/core/member.ts'
+import { MemberTable } from '../../../../src/membership/state/member-table.ts'
 
 function entry(name: string, state: MemberEntry['state'] = 'alive'): MemberEntry {
   const identity = {

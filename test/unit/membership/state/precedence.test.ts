@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import type { MemberState } from '../../../../src/membership/core/member.js'
-import { mayMove, supersedes } from '../../../../src/membership/state/precedence.js'
+import type { MemberState } from '../../../../src/membership/core/member.ts'
+import { mayMove, supersedes } from '../../../../src/membership/state/precedence.ts'
 
 const STATES: readonly MemberState[] = ['alive', 'suspect', 'dead', 'left']
 

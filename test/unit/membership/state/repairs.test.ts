@@ -1,10 +1,10 @@
 /** Repairs for nodes that missed an update, so that they need not wait for the next push/pull after a lost packet. */
 import { describe, expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import type { PushPull, WireState } from '../../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { SwimHarness, TextPayload } from '../../../support/membership/swim-harness.js'
-import { broadcastOf, newCluster } from '../../../support/registry/registry-cluster.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import type { PushPull, WireState } from '../../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { SwimHarness, TextPayload } from '../../../support/membership/swim-harness.ts'
+import { broadcastOf, newCluster } from '../../../support/registry/registry-cluster.ts'
 
 const QUIET = { pushPullIntervalMs: 1e9, burstPacketsPerSecond: 0 }
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { utf8Encode } from '../../../../src/base/bytes.js'
-import { INCARNATION_MAX } from '../../../../src/membership/state/precedence.js'
-import { SwimHarness } from '../../../support/membership/swim-harness.js'
+import { utf8Encode } from '../../../../src/base/bytes.ts'
+import { INCARNATION_MAX } from '../../../../src/membership/state/precedence.ts'
+import { SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 it('the first alive message for a member causes one join event and is gossiped', () => {
   const h = new SwimHarness()

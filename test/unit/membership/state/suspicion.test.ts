@@ -6,9 +6,9 @@ import {
   SOURCE_FANOUT,
   sendLimit,
   suspicionTimeoutMs,
-} from '../../../../src/membership/core/scaling.js'
-import { Awareness } from '../../../../src/membership/state/awareness.js'
-import { Suspicion, suspicionLimits, suspicionTotalMs } from '../../../../src/membership/state/suspicion.js'
+} from '../../../../src/membership/core/scaling.ts'
+import { Awareness } from '../../../../src/membership/state/awareness.ts'
+import { Suspicion, suspicionLimits, suspicionTotalMs } from '../../../../src/membership/state/suspicion.ts'
 
 const LAN = { suspicionMult: 4, suspicionMaxTimeoutMult: 6, probeIntervalMs: 1_000 }
 

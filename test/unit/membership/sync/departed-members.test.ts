@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodePushPull, type SentMessage, SwimHarness } from '../../../support/membership/swim-harness.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { decodePushPull, type SentMessage, SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const config = { pushPullIntervalMs: 100_000_000 }
 const SHOAL = encodeTags({ _b: '0123456789abcdef0123' })

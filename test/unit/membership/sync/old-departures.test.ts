@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { type PushNodeState, WIRE_STATE } from '../../../../src/membership/wire/messages.js'
-import { decodePushPull, SwimHarness } from '../../../support/membership/swim-harness.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { type PushNodeState, WIRE_STATE } from '../../../../src/membership/wire/messages.ts'
+import { decodePushPull, SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const MINUTE_MS = 60_000
 

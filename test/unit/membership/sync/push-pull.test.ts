@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.js'
-import { MESSAGE_TYPE, type PushPull, WIRE_STATE } from '../../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
+import { EMPTY_BYTES, utf8Encode } from '../../../../src/base/bytes.ts'
+import { MESSAGE_TYPE, type PushPull, WIRE_STATE } from '../../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
 import {
   decodePushPull,
   decodeStream,
   SwimHarness,
   shoalBytes,
   TextPayload,
-} from '../../../support/membership/swim-harness.js'
+} from '../../../support/membership/swim-harness.ts'
 
 const { alive, suspect, dead, left } = WIRE_STATE
 const SHOAL_META = encodeTags({ _b: 'boot-1' })

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import type { WireState } from '../../../../src/membership/wire/messages.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodePushPull, type ExchangeEffect, SwimHarness } from '../../../support/membership/swim-harness.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import type { WireState } from '../../../../src/membership/wire/messages.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { decodePushPull, type ExchangeEffect, SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const toB = (h: SwimHarness): ExchangeEffect[] => h.exchanges.filter(({ to }) => to.host === h.address('b').host)
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { distinctVersions, type Versioned, versionConflict } from '../../../../src/membership/sync/versions.js'
-import { WIRE_STATE } from '../../../../src/membership/wire/messages.js'
+import { distinctVersions, type Versioned, versionConflict } from '../../../../src/membership/sync/versions.ts'
+import { WIRE_STATE } from '../../../../src/membership/wire/messages.ts'
 
 const node = (name: string, vsn: readonly number[], alive = true): Versioned => ({
   name,

@@ -1,7 +1,7 @@
 /** A node that gets no replies may be isolated itself, so it does not broadcast that other members are dead. */
 import { expect, it } from 'vitest'
-import { EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { type HarnessOptions, SwimHarness } from '../../../support/membership/swim-harness.js'
+import { EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { type HarnessOptions, SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const PEERS = ['a', 'b', 'c', 'd', 'e']
 const QUIET = { pushPullIntervalMs: 1e9 }

@@ -3,11 +3,11 @@
  * not prove that the member is dead.
  */
 import { expect, it } from 'vitest'
-import { formatHostPort } from '../../../../src/base/address.js'
-import { createEntry, type MemberEntry } from '../../../../src/membership/core/member.js'
-import { MONITORED_COUNT, predecessorsOf } from '../../../../src/membership/verify/ring.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodeStream, SwimHarness, VSN } from '../../../support/membership/swim-harness.js'
+import { formatHostPort } from '../../../../src/base/address.ts'
+import { createEntry, type MemberEntry } from '../../../../src/membership/core/member.ts'
+import { MONITORED_COUNT, predecessorsOf } from '../../../../src/membership/verify/ring.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { decodeStream, SwimHarness, VSN } from '../../../support/membership/swim-harness.ts'
 
 const SHOAL = { meta: encodeTags({ _b: '0'.repeat(20) }) }
 const SETTLED_MS = 8_000

@@ -1,13 +1,13 @@
 /** Another process gets the address of a member whose host has vanished without closing its connections. */
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.js'
-import { faultOf } from '../../../../src/membership/fault.js'
-import { Membership, type MembershipOptions } from '../../../../src/membership/index.js'
-import { MemoryHost } from '../../../../src/testing/memory-host.js'
-import { MemoryNetwork } from '../../../../src/testing/memory-network.js'
-import { SimulatedLinks } from '../../../../src/testing/simulated-links.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
-import { KEY_A, KEY_B } from '../../../support/membership/gossip-encryption.js'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { faultOf } from '../../../../src/membership/fault.ts'
+import { Membership, type MembershipOptions } from '../../../../src/membership/index.ts'
+import { MemoryHost } from '../../../../src/testing/memory-host.ts'
+import { MemoryNetwork } from '../../../../src/testing/memory-network.ts'
+import { SimulatedLinks } from '../../../../src/testing/simulated-links.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
+import { KEY_A, KEY_B } from '../../../support/membership/gossip-encryption.ts'
 
 it.for([
   ['other keys', { keys: [KEY_B] }],

@@ -3,9 +3,9 @@
  * OS responds to TCP connections.
  */
 import { expect, it } from 'vitest'
-import type { ConnectOutcome } from '../../../../src/membership/core/swim-contract.js'
-import { encodeTags } from '../../../../src/membership/wire/tags.js'
-import { decodeStream, type ExchangeEffect, SwimHarness } from '../../../support/membership/swim-harness.js'
+import type { ConnectOutcome } from '../../../../src/membership/core/swim-contract.ts'
+import { encodeTags } from '../../../../src/membership/wire/tags.ts'
+import { decodeStream, type ExchangeEffect, SwimHarness } from '../../../support/membership/swim-harness.ts'
 
 const SHOAL = { meta: encodeTags({ _b: '0'.repeat(20) }) }
 const PEERS = ['a', 'b', 'c', 'd', 'e']

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { Envelope } from '../../../../src/membership/net/envelope.js'
-import { encodeCompressed } from '../../../../src/membership/wire/compress.js'
-import { decodePacket } from '../../../../src/membership/wire/decode.js'
-import { encodeMessage, encodePushPull } from '../../../../src/membership/wire/encode.js'
-import { lzwDecode, lzwEncode } from '../../../../src/membership/wire/lzw.js'
-import { aliveSample, hex, nodeSample, toHex, vectors } from '../../../support/membership/wire.js'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
+import { Envelope } from '../../../../src/membership/net/envelope.ts'
+import { encodeCompressed } from '../../../../src/membership/wire/compress.ts'
+import { decodePacket } from '../../../../src/membership/wire/decode.ts'
+import { encodeMessage, encodePushPull } from '../../../../src/membership/wire/encode.ts'
+import { lzwDecode, lzwEncode } from '../../../../src/membership/wire/lzw.ts'
+import { aliveSample, hex, nodeSample, toHex, vectors } from '../../../support/membership/wire.ts'
 
 const plain = new Envelope('shop')
 const packed = new Envelope('shop', undefined, true)

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { concatBytes } from '../../../../src/base/bytes.js'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { Envelope } from '../../../../src/membership/net/envelope.js'
-import { assertLabel, LabelStripper, labelHeader, stripLabel } from '../../../../src/membership/wire/label.js'
-import { hex, toHex } from '../../../support/membership/wire.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { Envelope } from '../../../../src/membership/net/envelope.ts'
+import { assertLabel, LabelStripper, labelHeader, stripLabel } from '../../../../src/membership/wire/label.ts'
+import { hex, toHex } from '../../../support/membership/wire.ts'
 
 const labels = ['shop', 'é', '\u{feff}x', 'x'.repeat(255)]
 

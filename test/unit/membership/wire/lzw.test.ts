@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.js'
-import { lzwDecode, lzwEncode } from '../../../../src/membership/wire/lzw.js'
-import { hex, toHex, vectors } from '../../../support/membership/wire.js'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { lzwDecode, lzwEncode } from '../../../../src/membership/wire/lzw.ts'
+import { hex, toHex, vectors } from '../../../support/membership/wire.ts'
 
 const seed = Number(process.env['SEED'] ?? 1)
 

@@ -1,15 +1,15 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { decodePacket } from '../../../../src/membership/wire/decode.js'
+import { decodePacket } from '../../../../src/membership/wire/decode.ts'
 import {
   encodeErrorReply,
   encodeMessage,
   encodePushPull,
   encodeStreamUser,
-} from '../../../../src/membership/wire/encode.js'
-import type { PacketMessage } from '../../../../src/membership/wire/messages.js'
-import { aliveSample, hex, onlyMessage, toHex, typed, vectors } from '../../../support/membership/wire.js'
-import { packetMessage } from '../../../support/membership/wire-arbitraries.js'
+} from '../../../../src/membership/wire/encode.ts'
+import type { PacketMessage } from '../../../../src/membership/wire/messages.ts'
+import { aliveSample, hex, onlyMessage, toHex, typed, vectors } from '../../../support/membership/wire.ts'
+import { packetMessage } from '../../../support/membership/wire-arbitraries.ts'
 
 const V4 = Uint8Array.of(127, 0, 0, 1)
 const V6 = new Uint8Array(16).fill(0xfd)

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { decodePacket } from '../../../../src/membership/wire/decode.js'
-import { MsgpackReader, structSchema } from '../../../../src/membership/wire/msgpack-reader.js'
-import { hex, onlyMessage } from '../../../support/membership/wire.js'
+import { decodePacket } from '../../../../src/membership/wire/decode.ts'
+import { MsgpackReader, structSchema } from '../../../../src/membership/wire/msgpack-reader.ts'
+import { hex, onlyMessage } from '../../../support/membership/wire.ts'
 
 const SEQ = 'a55365714e6f'
 const NODE = 'a44e6f6465'

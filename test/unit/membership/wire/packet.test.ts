@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
-import { concatBytes } from '../../../../src/base/bytes.js'
-import { COMPOUND_PARTS_MAX, encodeCompound } from '../../../../src/membership/wire/compound.js'
-import { decodePacket, INFLATED_BYTES_MAX, NESTING_MAX, PARTS_MAX } from '../../../../src/membership/wire/decode.js'
-import { encodeMessage } from '../../../../src/membership/wire/encode.js'
-import { stripLabel } from '../../../../src/membership/wire/label.js'
-import type { Alive } from '../../../../src/membership/wire/messages.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
+import { COMPOUND_PARTS_MAX, encodeCompound } from '../../../../src/membership/wire/compound.ts'
+import { decodePacket, INFLATED_BYTES_MAX, NESTING_MAX, PARTS_MAX } from '../../../../src/membership/wire/decode.ts'
+import { encodeMessage } from '../../../../src/membership/wire/encode.ts'
+import { stripLabel } from '../../../../src/membership/wire/label.ts'
+import type { Alive } from '../../../../src/membership/wire/messages.ts'
 import {
   aliveSample,
   compressed,
@@ -14,7 +14,7 @@ import {
   typed,
   vectors,
   withCrc,
-} from '../../../support/membership/wire.js'
+} from '../../../support/membership/wire.ts'
 
 const ping = typed(0, 'ping1')
 const nack = typed(11, 'nack1')

@@ -1,16 +1,16 @@
 import { describe, expect, test, vi } from 'vitest'
-import { concatBytes } from '../../../../src/base/bytes.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
 import {
   encodeErrorReply,
   encodeMessage,
   encodePushPull,
   encodeStreamUser,
-} from '../../../../src/membership/wire/encode.js'
-import { LabelStripper } from '../../../../src/membership/wire/label.js'
-import type { StreamMessage } from '../../../../src/membership/wire/messages.js'
-import { MsgpackReader } from '../../../../src/membership/wire/msgpack-reader.js'
-import { StreamDecoder, type StreamResult } from '../../../../src/membership/wire/stream.js'
-import { compressed, hex, nodeSample, pushPullSample, toHex, typed, vectors } from '../../../support/membership/wire.js'
+} from '../../../../src/membership/wire/encode.ts'
+import { LabelStripper } from '../../../../src/membership/wire/label.ts'
+import type { StreamMessage } from '../../../../src/membership/wire/messages.ts'
+import { MsgpackReader } from '../../../../src/membership/wire/msgpack-reader.ts'
+import { StreamDecoder, type StreamResult } from '../../../../src/membership/wire/stream.ts'
+import { compressed, hex, nodeSample, pushPullSample, toHex, typed, vectors } from '../../../support/membership/wire.ts'
 
 const MiB = 1_048_576
 const LIMITS = { maxBytes: 20 * MiB, maxNodes: 1_000 }

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { utf8Encode } from '../../../../src/base/bytes.js'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { decodeTags, encodeTags, META_BYTES_MAX } from '../../../../src/membership/wire/tags.js'
-import { hex, toHex } from '../../../support/membership/wire.js'
+import { utf8Encode } from '../../../../src/base/bytes.ts'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { decodeTags, encodeTags, META_BYTES_MAX } from '../../../../src/membership/wire/tags.ts'
+import { hex, toHex } from '../../../support/membership/wire.ts'
 
 describe('tags', () => {
   test('are encoded as ff and a map in the old raw format, with ascending keys', () => {

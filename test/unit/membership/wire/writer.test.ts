@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { MsgpackWriter } from '../../../../src/membership/wire/msgpack-writer.js'
+import { MsgpackWriter } from '../../../../src/membership/wire/msgpack-writer.ts'
 
 test('a finished message is not overwritten by later messages of any size', () => {
   const writer = new MsgpackWriter()

@@ -1,7 +1,7 @@
 /** Which limit decides that a process is low on memory. */
 import { afterEach, expect, it, vi } from 'vitest'
-import { ContainerMemory } from '../../../../src/node/diagnostics/container-memory.js'
-import { type Container, simulateContainer } from '../../../support/observability/container.js'
+import { ContainerMemory } from '../../../../src/node/diagnostics/container-memory.ts'
+import { type Container, simulateContainer } from '../../../support/observability/container.ts'
 
 const HARD = `${512 * 2 ** 20}\n`
 const NO_LIMIT = '9223372036854771712\n'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { oldGenerationLimit } from '../../../../src/node/diagnostics/heap-limit.js'
+import { oldGenerationLimit } from '../../../../src/node/diagnostics/heap-limit.ts'
 
 const MIB = 2 ** 20
 

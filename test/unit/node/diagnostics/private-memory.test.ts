@@ -1,8 +1,8 @@
 /** `doctor` and the memory utilization compare private memory with the limit of the container. */
 import { afterEach, expect, it, vi } from 'vitest'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { lines, runAllChecks } from '../../../support/cli/doctor-simulation.js'
-import { simulateContainer } from '../../../support/observability/container.js'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { lines, runAllChecks } from '../../../support/cli/doctor-simulation.ts'
+import { simulateContainer } from '../../../support/observability/container.ts'
 
 afterEach(() => void vi.restoreAllMocks())
 

@@ -1,10 +1,10 @@
 /** Tests the stats that a node serves to the CLI, in virtual time. */
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, method } from '../../../../src/index.js'
-import { Percentiles } from '../../../../src/node/diagnostics/percentiles.js'
-import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method } from '../../../../src/index.ts'
+import { Percentiles } from '../../../../src/node/diagnostics/percentiles.ts'
+import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 describe('the stats of a node', () => {
   it('cover the incoming calls since the previous sample', async () => {

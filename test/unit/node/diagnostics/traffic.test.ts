@@ -1,13 +1,13 @@
 /** Tests the traffic that a node reports by service, method and consumer group, in virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { currentCall, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { Percentiles } from '../../../../src/node/diagnostics/percentiles.js'
-import type { NodeReport } from '../../../../src/node/diagnostics/report.js'
-import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.js'
-import { type Party, TRAFFIC_ROWS_MAX, type Traffic } from '../../../../src/node/diagnostics/traffic.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { parseMetrics } from '../../../support/observability/prometheus.js'
+import { currentCall, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import { Percentiles } from '../../../../src/node/diagnostics/percentiles.ts'
+import type { NodeReport } from '../../../../src/node/diagnostics/report.ts'
+import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.ts'
+import { type Party, TRAFFIC_ROWS_MAX, type Traffic } from '../../../../src/node/diagnostics/traffic.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { parseMetrics } from '../../../support/observability/prometheus.ts'
 
 const ignore = (): void => {}
 let net: ReturnType<typeof createTestNetwork>

@@ -1,8 +1,8 @@
 import { format } from 'node:util'
 import Fastify from 'fastify'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { type LogFields, type Logger, ShoalError } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { type LogFields, type Logger, ShoalError } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 /** Its methods need `this`, like those of pino and winston. */
 class RecordingLogger implements Logger {

@@ -1,11 +1,11 @@
 /** Reading the options of a node from environment variables, in the forms that tools and people produce. */
 import { describe, expect, it } from 'vitest'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { listFrom } from '../../../../src/node/options/environment.js'
-import { NODE_VARIABLES, unknownVariables } from '../../../../src/node/options/known-variables.js'
-import type { NodeOptions } from '../../../../src/node/options/options.js'
-import { type ResolvedOptions, resolveOptions } from '../../../../src/node/options/resolve-options.js'
-import { temporaryFile } from '../../../support/temporary-file.js'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { listFrom } from '../../../../src/node/options/environment.ts'
+import { NODE_VARIABLES, unknownVariables } from '../../../../src/node/options/known-variables.ts'
+import type { NodeOptions } from '../../../../src/node/options/options.ts'
+import { type ResolvedOptions, resolveOptions } from '../../../../src/node/options/resolve-options.ts'
+import { temporaryFile } from '../../../support/temporary-file.ts'
 
 function resolved(env: Record<string, string>, options: NodeOptions = {}): ResolvedOptions {
   return resolveOptions(options, { env: { SHOAL_CLUSTER: 'shop', ...env }, hostname: 'host', random: () => 0 })

@@ -2,12 +2,12 @@
 import { randomUUID } from 'node:crypto'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { plainOptions } from '../../../../src/base/options.js'
-import { seededRandom } from '../../../../src/base/random.js'
-import { createGateway } from '../../../../src/http/index.js'
-import { createClient, createNode, defineService, method } from '../../../../src/index.js'
-import { NODE_OPTIONS, resolveOptions } from '../../../../src/node/options/resolve-options.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { plainOptions } from '../../../../src/base/options.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { createGateway } from '../../../../src/http/index.ts'
+import { createClient, createNode, defineService, method } from '../../../../src/index.ts'
+import { NODE_OPTIONS, resolveOptions } from '../../../../src/node/options/resolve-options.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const Vault = defineService('vault', { version: '1.0.0' }, { read: method<[], string>({ http: 'GET /read' }) })
 const vault = { read: () => 'secret' }

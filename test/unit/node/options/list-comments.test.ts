@@ -1,7 +1,7 @@
 /** A semicolon separates the items of a list, but at the start of a line it comments the line out. */
 import { expect, it } from 'vitest'
-import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
-import { temporaryFile } from '../../../support/temporary-file.js'
+import { resolveOptions } from '../../../../src/node/options/resolve-options.ts'
+import { temporaryFile } from '../../../support/temporary-file.ts'
 
 const resolved = (env: Record<string, string>) =>
   resolveOptions({}, { env: { SHOAL_CLUSTER: 'shop', ...env }, hostname: 'host', random: () => 0 })

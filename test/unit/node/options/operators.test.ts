@@ -1,9 +1,9 @@
 /** The option `operators`, in virtual time. test/integration/cli/cli-operators.test.ts covers keys and certificates. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { NodeOptions, ShoalNode } from '../../../../src/index.js'
-import type { Environment } from '../../../../src/node/options/environment.js'
-import { resolveOptions } from '../../../../src/node/options/resolve-options.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import type { NodeOptions, ShoalNode } from '../../../../src/index.ts'
+import type { Environment } from '../../../../src/node/options/environment.ts'
+import { resolveOptions } from '../../../../src/node/options/resolve-options.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const TOKEN = 'operator-token-0123456789'
 const REFUSED = { code: 'UNAUTHORIZED', executed: 'no' }

@@ -1,7 +1,7 @@
 /** `defaults` is no option, so a program that passes it fails at once. */
 import { expect, it } from 'vitest'
-import { createClient, createNode } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createClient, createNode } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const GIVEN = { cluster: 'shop', defaults: '1.5' }
 const UNKNOWN = { code: 'INVALID_OPTION', message: expect.stringMatching(/^unknown option.*'defaults'/) }

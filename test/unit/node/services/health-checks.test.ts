@@ -1,7 +1,7 @@
 /** When health checks run, and when their results delist an instance. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { defineService, type HealthCheckOptions, method, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { defineService, type HealthCheckOptions, method, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 let node: ShoalNode

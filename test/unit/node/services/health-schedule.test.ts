@@ -1,7 +1,7 @@
 /** Programs depend on the timing of health checks, so this table gives the time of each check and verdict. */
 import { expect, it } from 'vitest'
-import { HealthProbe } from '../../../../src/node/services/health-probe.js'
-import { VirtualTime } from '../../../../src/testing/virtual-time.js'
+import { HealthProbe } from '../../../../src/node/services/health-probe.ts'
+import { VirtualTime } from '../../../../src/testing/virtual-time.ts'
 
 type Outcome = 'pass' | 'fail' | 'hang' | 'fail after 3 s'
 

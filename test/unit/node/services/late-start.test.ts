@@ -1,8 +1,8 @@
 /** Whether the stop hook undoes a start that succeeds after the service was provided again. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import type { Registration, ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { gate } from '../../../support/until.js'
+import type { Registration, ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { gate } from '../../../support/until.ts'
 
 let net: TestNetwork
 let node: ShoalNode

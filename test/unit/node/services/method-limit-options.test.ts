@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { defineService, method, stream } from '../../../../src/index.js'
-import { resolveMethodLimits } from '../../../../src/node/services/method-limits.js'
-import { contractAnnounced } from '../../../../src/rpc/index.js'
+import { defineService, method, stream } from '../../../../src/index.ts'
+import { resolveMethodLimits } from '../../../../src/node/services/method-limits.ts'
+import { contractAnnounced } from '../../../../src/rpc/index.ts'
 
 const Reports = defineService(
   'reports',

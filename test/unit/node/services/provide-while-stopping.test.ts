@@ -1,6 +1,6 @@
 /** The advice of `provide` for a service whose previous registration has not stopped yet. */
 import { expect, it, onTestFinished } from 'vitest'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 it('provide advises to await the stop while the stop hook is running, and succeeds afterwards', async () => {
   const net = createTestNetwork()

@@ -1,8 +1,8 @@
 /** What the caller gets if a stop hook closes the database of a handler that is still running. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
-import { addReplyMetadata, defineService, method, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { addReplyMetadata, defineService, method, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 type Ending = 'throws' | 'throws a listed error' | 'returns'
 

@@ -1,7 +1,7 @@
 /** What `stop` and `deactivate` do to the streams that are still open when their timeout has passed. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, defineService, type Registration, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { currentCall, defineService, type Registration, type ShoalNode, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const ENDLESS = Number.POSITIVE_INFINITY
 const News = defineService(

@@ -1,8 +1,8 @@
 /** Which calls reach an instance with weight 0. */
 import { afterEach, describe, expect, test } from 'vitest'
-import { createGateway } from '../../../../src/http/index.js'
-import { defineService, method, type Registration, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { defineService, method, type Registration, type ShoalNode, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const Where = defineService(
   'where',

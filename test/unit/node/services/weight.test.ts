@@ -1,7 +1,7 @@
 /** Declaring and changing the weight of an instance, and how other nodes see it. */
 import { afterEach, describe, expect, test } from 'vitest'
-import type { Instance, ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import type { Instance, ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 afterEach(() => net.close())

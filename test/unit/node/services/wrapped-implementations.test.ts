@@ -1,7 +1,7 @@
 /** Implementations behind a Proxy, and modules whose exports a bundler has turned into getters. */
 import { expect, it } from 'vitest'
-import { currentCall, defineService, method } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { currentCall, defineService, method } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const Users = defineService('users', { version: '1.0.0' }, { find: method<[], string>() })
 const users = { find: () => 'Ada' }

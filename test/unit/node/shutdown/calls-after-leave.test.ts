@@ -1,7 +1,7 @@
 /** The errors of a node that has left its cluster, and therefore knows only instances that may be gone. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { RpcError, ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import type { RpcError, ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const EXPLANATION = "this node has left its cluster, so it learns of no new instances until it rejoins with 'join'"
 

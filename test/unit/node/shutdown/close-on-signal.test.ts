@@ -10,8 +10,8 @@ import {
   type CloseOnSignalOptions,
   closeOnSignal,
   type NodeOrClient,
-} from '../../../../src/node/shutdown/close-on-signal.js'
-import { DUPLICATE_SIGNAL_MS, processShutdown } from '../../../../src/node/shutdown/process-shutdown.js'
+} from '../../../../src/node/shutdown/close-on-signal.ts'
+import { DUPLICATE_SIGNAL_MS, processShutdown } from '../../../../src/node/shutdown/process-shutdown.ts'
 
 const DRAIN_MS = 2_000
 const GRACEFUL = ['shutdown event', 'left', 'closed']

@@ -1,10 +1,10 @@
 /** The drain of background work (`shoal drain --all`): group events, `shoal/once` and `node.onDrain`. Virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../../src/index.js'
-import type { DrainState } from '../../../../src/node/diagnostics/control.js'
-import { cronCoordinator, keepOne, runOnce } from '../../../../src/once/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { gate } from '../../../support/until.js'
+import type { ShoalNode } from '../../../../src/index.ts'
+import type { DrainState } from '../../../../src/node/diagnostics/control.ts'
+import { cronCoordinator, keepOne, runOnce } from '../../../../src/once/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { gate } from '../../../support/until.ts'
 
 let net: TestNetwork
 let a: ShoalNode

@@ -1,8 +1,8 @@
 /** `node.handOver` and `node.inherit`, which keep the records of a library in the cluster. Virtual time. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { Authorize, ShoalNode } from '../../../../src/index.js'
-import { RecordSet, SET_SIZE_MAX } from '../../../../src/node/shutdown/handover-records.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.js'
+import type { Authorize, ShoalNode } from '../../../../src/index.ts'
+import { RecordSet, SET_SIZE_MAX } from '../../../../src/node/shutdown/handover-records.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.ts'
 
 const BAN = { data: 'user-42', ttl: 60_000 }
 let net: TestNetwork

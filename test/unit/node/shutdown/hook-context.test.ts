@@ -1,9 +1,9 @@
 /** Hooks and listeners run outside the request that triggered them, and nothing inherits the operator's token. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, detached, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { RecordedSpans } from '../../../support/observability/recorded-spans.js'
+import { currentCall, detached, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { RecordedSpans } from '../../../support/observability/recorded-spans.ts'
 
 let net: TestNetwork
 beforeEach(() => {

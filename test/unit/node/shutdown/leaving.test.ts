@@ -1,7 +1,7 @@
 /** `leave` does not wait for calls and streams whose results nobody is waiting for. Virtual time. */
 import { afterEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 afterEach(() => net.close())

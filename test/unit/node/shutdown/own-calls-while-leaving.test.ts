@@ -1,7 +1,7 @@
 /** What the handlers and stop hooks of a leaving node can still call on that node, and in which order the hooks run. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { currentCall, detached, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { currentCall, detached, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 let app: ShoalNode

@@ -3,16 +3,16 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
 import {
   closeOnSignal,
   currentCall,
   type ProvideOptions,
   type Registration,
   type ShoalNode,
-} from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { MemoryHost } from '../../../../src/testing/memory-host.js'
+} from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { MemoryHost } from '../../../../src/testing/memory-host.ts'
 
 let net: TestNetwork
 let node: ShoalNode

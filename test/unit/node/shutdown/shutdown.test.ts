@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { createTestNetwork, type ShoalNode, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type ShoalNode, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 let server: ShoalNode

@@ -1,7 +1,7 @@
 /** How long a node that shuts down keeps the connection of a caller that may not have received its replies. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import type { Client, ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import type { Client, ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 /** More than the kernel of a blocked caller is sure to accept. */
 const LARGE_BYTES = 50_000

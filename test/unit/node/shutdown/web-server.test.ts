@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import { Duplex, PassThrough } from 'node:stream'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { WebServer } from '../../../../src/node/shutdown/web-server.js'
+import { WebServer } from '../../../../src/node/shutdown/web-server.ts'
 
 const DRAIN_MS = 10_000
 

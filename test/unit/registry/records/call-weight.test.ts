@@ -1,9 +1,9 @@
 /** The weight of an instance in registry messages. */
 import { encode } from '@msgpack/msgpack'
 import { describe, expect, test } from 'vitest'
-import { concatBytes } from '../../../../src/base/bytes.js'
-import { PAYLOAD_MAGIC } from '../../../../src/base/gossip-payload.js'
-import { Registry } from '../../../../src/registry/index.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
+import { PAYLOAD_MAGIC } from '../../../../src/base/gossip-payload.ts'
+import { Registry } from '../../../../src/registry/index.ts'
 
 const BOOT_ID = '0'.repeat(20)
 

@@ -1,12 +1,12 @@
 import { decode, Encoder } from '@msgpack/msgpack'
 import { describe, expect, test } from 'vitest'
-import { concatBytes } from '../../../../src/base/bytes.js'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { decodeMessage, encodedEntryBytes, encodeMessage } from '../../../../src/registry/records/codec.js'
-import type { RegistryMessage } from '../../../../src/registry/records/messages.js'
-import { type RegistryRecord, recordWeight } from '../../../../src/registry/records/record.js'
-import { toHex } from '../../../support/membership/wire.js'
-import { BOOT_1, BOOT_2 } from '../../../support/registry/registry-cluster.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
+import { decodeMessage, encodedEntryBytes, encodeMessage } from '../../../../src/registry/records/codec.ts'
+import type { RegistryMessage } from '../../../../src/registry/records/messages.ts'
+import { type RegistryRecord, recordWeight } from '../../../../src/registry/records/record.ts'
+import { toHex } from '../../../support/membership/wire.ts'
+import { BOOT_1, BOOT_2 } from '../../../support/registry/registry-cluster.ts'
 
 const META = { zone: 'eu', weights: [1, 2.5, -3], nested: { ok: true, none: null } }
 const META_WEIGHT = 1 + 4 + 3 + 7 + 1 + 27 + 6 + 1 + 2 + 1 + 4 + 1

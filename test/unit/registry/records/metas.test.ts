@@ -1,10 +1,10 @@
 /** Metadata that does not fit in a packet is announced by its hash, and each node fetches it once over TCP. */
 import { describe, expect, test } from 'vitest'
-import { decodeMeta, encodeMessage, encodeMeta } from '../../../../src/registry/records/codec.js'
-import { MetaFetcher, metaHash } from '../../../../src/registry/records/meta-fetcher.js'
-import { MetaStore } from '../../../../src/registry/records/meta-store.js'
-import type { ServiceMeta } from '../../../../src/registry/records/record.js'
-import type { Registry } from '../../../../src/registry/registry.js'
+import { decodeMeta, encodeMessage, encodeMeta } from '../../../../src/registry/records/codec.ts'
+import { MetaFetcher, metaHash } from '../../../../src/registry/records/meta-fetcher.ts'
+import { MetaStore } from '../../../../src/registry/records/meta-store.ts'
+import type { ServiceMeta } from '../../../../src/registry/records/record.ts'
+import type { Registry } from '../../../../src/registry/registry.ts'
 import {
   BOOT_1,
   BOOT_2,
@@ -16,8 +16,8 @@ import {
   sha256,
   takeBroadcast,
   takeEvents,
-} from '../../../support/registry/registry-cluster.js'
-import { itInFullSuite } from '../../../support/suite-size.js'
+} from '../../../support/registry/registry-cluster.ts'
+import { itInFullSuite } from '../../../support/suite-size.ts'
 
 const large = (mark: string, bytes = 5_000): ServiceMeta => ({ mark, text: 'x'.repeat(bytes) })
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { NodeRecords } from '../../../../src/registry/records/node-records.js'
-import { RECORD_LIMITS } from '../../../../src/registry/records/record.js'
-import { BOOT_1 } from '../../../support/registry/registry-cluster.js'
-import { replicaRecord } from '../../../support/registry/replica-records.js'
+import { NodeRecords } from '../../../../src/registry/records/node-records.ts'
+import { RECORD_LIMITS } from '../../../../src/registry/records/record.ts'
+import { BOOT_1 } from '../../../support/registry/registry-cluster.ts'
+import { replicaRecord } from '../../../support/registry/replica-records.ts'
 
 test('the removal of an unknown service changes nothing, and makes no room for another service', () => {
   const held = new NodeRecords('a', BOOT_1)

@@ -4,13 +4,13 @@
  */
 import { decode } from '@msgpack/msgpack'
 import { describe, expect, it } from 'vitest'
-import { decodeMessage, encodeMessage } from '../../../../src/registry/records/codec.js'
-import { contentHash } from '../../../../src/registry/records/content-hash.js'
-import { checkDeclaration, type ServiceDeclaration } from '../../../../src/registry/records/declaration.js'
-import type { RegistryMessage } from '../../../../src/registry/records/messages.js'
-import type { RegistryRecord } from '../../../../src/registry/records/record.js'
-import { member, newRegistry } from '../../../support/registry/registry-cluster.js'
-import { replicaRecord, replicaSet } from '../../../support/registry/replica-records.js'
+import { decodeMessage, encodeMessage } from '../../../../src/registry/records/codec.ts'
+import { contentHash } from '../../../../src/registry/records/content-hash.ts'
+import { checkDeclaration, type ServiceDeclaration } from '../../../../src/registry/records/declaration.ts'
+import type { RegistryMessage } from '../../../../src/registry/records/messages.ts'
+import type { RegistryRecord } from '../../../../src/registry/records/record.ts'
+import { member, newRegistry } from '../../../support/registry/registry-cluster.ts'
+import { replicaRecord, replicaSet } from '../../../support/registry/replica-records.ts'
 
 /** The owner is sent once for all of its records, and each node computes the size (`weight`) itself. */
 type Field = Exclude<keyof RegistryRecord, 'node' | 'bootId' | 'weight'>

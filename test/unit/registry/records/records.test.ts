@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { seededRandom } from '../../../../src/base/random.js'
-import { isBootId, makeBootId, raisedBootId } from '../../../../src/registry/records/boot-id.js'
-import { copyPlainData } from '../../../../src/registry/records/plain-data.js'
-import { RECORD_LIMITS } from '../../../../src/registry/records/record.js'
-import { newRegistry } from '../../../support/registry/registry-cluster.js'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { isBootId, makeBootId, raisedBootId } from '../../../../src/registry/records/boot-id.ts'
+import { copyPlainData } from '../../../../src/registry/records/plain-data.ts'
+import { RECORD_LIMITS } from '../../../../src/registry/records/record.ts'
+import { newRegistry } from '../../../support/registry/registry-cluster.ts'
 
 function codeOf(action: () => void): string {
   try {

@@ -1,12 +1,12 @@
 /** How references to shared descriptions are encoded, validated and negotiated. */
 import { decode, encode } from '@msgpack/msgpack'
 import { describe, expect, it } from 'vitest'
-import { concatBytes, EMPTY_BYTES } from '../../../../src/base/bytes.js'
-import { decodeMessage, encodeMessage } from '../../../../src/registry/records/codec.js'
-import type { RecordSet } from '../../../../src/registry/records/messages.js'
-import { REFERENCED_WEIGHT_MAX } from '../../../../src/registry/records/shared-descriptions.js'
-import { BOOT_1, newCluster, newRegistry } from '../../../support/registry/registry-cluster.js'
-import { replicaSet } from '../../../support/registry/replica-records.js'
+import { concatBytes, EMPTY_BYTES } from '../../../../src/base/bytes.ts'
+import { decodeMessage, encodeMessage } from '../../../../src/registry/records/codec.ts'
+import type { RecordSet } from '../../../../src/registry/records/messages.ts'
+import { REFERENCED_WEIGHT_MAX } from '../../../../src/registry/records/shared-descriptions.ts'
+import { BOOT_1, newCluster, newRegistry } from '../../../support/registry/registry-cluster.ts'
+import { replicaSet } from '../../../support/registry/replica-records.ts'
 
 function encodeShared(sets: readonly RecordSet[]): Uint8Array {
   return encodeMessage({ kind: 'records', sets, isShared: true })

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import type { MemberView } from '../../../../src/registry/records/effects.js'
-import { NodeRecords } from '../../../../src/registry/records/node-records.js'
-import { SERVICE_STATUSES, type ServiceStatus } from '../../../../src/registry/records/record.js'
-import type { Registry } from '../../../../src/registry/registry.js'
-import { EarlyRecordBuffer } from '../../../../src/registry/view/early-records.js'
+import type { MemberView } from '../../../../src/registry/records/effects.ts'
+import { NodeRecords } from '../../../../src/registry/records/node-records.ts'
+import { SERVICE_STATUSES, type ServiceStatus } from '../../../../src/registry/records/record.ts'
+import type { Registry } from '../../../../src/registry/registry.ts'
+import { EarlyRecordBuffer } from '../../../../src/registry/view/early-records.ts'
 import {
   BOOT_1,
   BOOT_2,
@@ -14,7 +14,7 @@ import {
   provideRunning,
   takeBroadcast,
   takeEvents,
-} from '../../../support/registry/registry-cluster.js'
+} from '../../../support/registry/registry-cluster.ts'
 
 function pair(): [Registry, Registry] {
   const [a, b] = newCluster('a', 'b') as [Registry, Registry]

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Registry } from '../../../../src/registry/registry.js'
+import type { Registry } from '../../../../src/registry/registry.ts'
 import {
   BOOT_2,
   member,
@@ -8,7 +8,7 @@ import {
   provideRunning,
   takeBroadcast,
   takeEvents,
-} from '../../../support/registry/registry-cluster.js'
+} from '../../../support/registry/registry-cluster.ts'
 
 function join(registry: Registry, name: string): void {
   const owner = newRegistry(name)

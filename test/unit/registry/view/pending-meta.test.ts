@@ -1,7 +1,7 @@
 /** Calls with a `where` filter while the large `meta` of an instance has not arrived. Runs in virtual time. */
 import { expect, it, onTestFinished } from 'vitest'
-import { defineService, method } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 type WithMeta = { readonly meta: Readonly<Record<string, unknown>> }
 

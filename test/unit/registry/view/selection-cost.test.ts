@@ -2,18 +2,18 @@
 import Range from 'semver/classes/range.js'
 import satisfies from 'semver/functions/satisfies.js'
 import { describe, expect, it, vi } from 'vitest'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import type { Instance } from '../../../../src/registry/records/record.js'
-import type { Registry } from '../../../../src/registry/registry.js'
-import { ClusterView } from '../../../../src/registry/view/cluster-view.js'
-import type { SelectionWish } from '../../../../src/registry/view/selection.js'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
+import type { Instance } from '../../../../src/registry/records/record.ts'
+import type { Registry } from '../../../../src/registry/registry.ts'
+import { ClusterView } from '../../../../src/registry/view/cluster-view.ts'
+import type { SelectionWish } from '../../../../src/registry/view/selection.ts'
 import {
   BOOT_2,
   member,
   newRegistry,
   provideRunning,
   takeBroadcast,
-} from '../../../support/registry/registry-cluster.js'
+} from '../../../support/registry/registry-cluster.ts'
 
 /** The hash of affinity keys. It must never change, or callers of two versions would disagree about a key. */
 function plainWeight(key: string, node: string): number {

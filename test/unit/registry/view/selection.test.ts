@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.js'
-import type { Instance } from '../../../../src/registry/records/record.js'
+import { seededRandom } from '../../../../src/base/random.ts'
+import type { Instance } from '../../../../src/registry/records/record.ts'
 import {
   firstByPolicy,
   hashOfKey,
@@ -10,7 +10,7 @@ import {
   type SelectionWish,
   selectInstances,
   shortlist,
-} from '../../../../src/registry/view/selection.js'
+} from '../../../../src/registry/view/selection.ts'
 
 function instance(node: string, changes: Partial<Instance> = {}): Instance {
   return {

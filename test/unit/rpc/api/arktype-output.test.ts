@@ -2,9 +2,9 @@
 import { scope, type } from 'arktype'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, method, type StandardSchemaV1, stream } from '../../../../src/index.js'
-import { checkOutput } from '../../../../src/rpc/api/schemas.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method, type StandardSchemaV1, stream } from '../../../../src/index.ts'
+import { checkOutput } from '../../../../src/rpc/api/schemas.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 declare const Temporal: Record<'Instant' | 'Duration', new (value: bigint | number) => object>
 

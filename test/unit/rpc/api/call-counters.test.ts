@@ -1,7 +1,7 @@
 /** The latest failure of a service, which the dashboard shows. */
 import { expect, it } from 'vitest'
-import { RpcError } from '../../../../src/base/errors.js'
-import { CallCounter } from '../../../../src/rpc/measuring/call-counters.js'
+import { RpcError } from '../../../../src/base/errors.ts'
+import { CallCounter } from '../../../../src/rpc/measuring/call-counters.ts'
 
 it.each([
   ['keeps the end of a database error behind the names of several hops', 600, /deadlock detected$/],

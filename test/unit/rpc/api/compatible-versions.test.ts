@@ -1,10 +1,10 @@
 /** Routing by `versions: 'compatible'`, and the warning that replaces it by default. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { isCompatible } from '../../../../src/base/versions.js'
-import { createGateway } from '../../../../src/http/index.js'
-import { defineService, method, type NodeOptions, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/nodes/test-nodes.js'
+import { isCompatible } from '../../../../src/base/versions.ts'
+import { createGateway } from '../../../../src/http/index.ts'
+import { defineService, method, type NodeOptions, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rejection } from '../../../support/nodes/test-nodes.ts'
 
 const contract = (version: string, versions?: NodeOptions['versions']) =>
   defineService(

@@ -3,7 +3,7 @@ import { type } from 'arktype'
 import * as v from 'valibot'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, event, method, type StandardSchemaV1, stream } from '../../../../src/index.js'
+import { defineService, event, method, type StandardSchemaV1, stream } from '../../../../src/index.ts'
 
 /** The types of the libraries refuse this function, but a JavaScript program can pass it. */
 const isAllowed = (async () => false) as never

@@ -1,8 +1,8 @@
 /** Which versions of a service the calls of a contract reach. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/nodes/test-nodes.js'
+import { defineService, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rejection } from '../../../support/nodes/test-nodes.ts'
 
 const contract = (version: string) =>
   defineService('users', { version }, { get: method<[], string>(), all: stream<[], string>() })

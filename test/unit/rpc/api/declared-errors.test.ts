@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, isRpcError, RpcError, type StandardSchemaV1 } from '../../../../src/index.js'
+import { defineService, isRpcError, RpcError, type StandardSchemaV1 } from '../../../../src/index.ts'
 
 const fail = (): never => {
   throw new Error('the database is away')

@@ -1,17 +1,17 @@
 /** The machine-readable `reason` of errors: where it is set, and that it reaches the caller. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { type AuthorizeVerdict, RpcError, ShoalError } from '../../../../src/index.js'
-import { AttemptHistory } from '../../../../src/rpc/calls/retry-rule.js'
-import { RemoteAttempt } from '../../../../src/rpc/channel/caller/attempt.js'
-import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
+import { type AuthorizeVerdict, RpcError, ShoalError } from '../../../../src/index.ts'
+import { AttemptHistory } from '../../../../src/rpc/calls/retry-rule.ts'
+import { RemoteAttempt } from '../../../../src/rpc/channel/caller/attempt.ts'
+import { PlainCodec } from '../../../../src/rpc/codec/codec.ts'
 import {
   detailsFromPayload,
   detailsToPayload,
   refusalFromPayload,
   remoteFailureFromPayload,
-} from '../../../../src/rpc/codec/remote-payload.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
+} from '../../../../src/rpc/codec/remote-payload.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
 
 describe.each(['local', 'remote'])('a %s call that authorize refuses', (where) => {
   let net: TestNetwork

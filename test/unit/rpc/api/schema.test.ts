@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { contractSchemas, defineService, type Method, method } from '../../../../src/rpc/api/contract.js'
-import type { SchemaIssue, SchemaResult, StandardSchemaV1 } from '../../../../src/rpc/api/schemas.js'
-import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
-import { type ServingOptions, serving } from '../../../support/rpc/serving.js'
+import { contractSchemas, defineService, type Method, method } from '../../../../src/rpc/api/contract.ts'
+import type { SchemaIssue, SchemaResult, StandardSchemaV1 } from '../../../../src/rpc/api/schemas.ts'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
+import { type ServingOptions, serving } from '../../../support/rpc/serving.ts'
 
 /** Creates a Standard Schema without a validation library. */
 function schema<In, Out = In>(

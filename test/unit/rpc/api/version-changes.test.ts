@@ -1,10 +1,10 @@
 /** What callers, providers and `shoal doctor` report when the version of a service changes. */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { defineService, method, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { stopWatchingAttempts, watchAttempts } from '../../../sim/app/app-rollout-attempts.js'
-import { lines, runChecks } from '../../../support/cli/doctor-simulation.js'
+import { defineService, method, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { stopWatchingAttempts, watchAttempts } from '../../../sim/app/app-rollout-attempts.ts'
+import { lines, runChecks } from '../../../support/cli/doctor-simulation.ts'
 
 const contract = (version: string, versions?: 'compatible') =>
   defineService('users', { version, versions }, { get: method<[id: string], string>({ idempotent: true }) })

@@ -1,11 +1,11 @@
 /** How the default strategy chooses among instances from the measurements of earlier calls. */
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.js'
-import type { Directory } from '../../../../src/rpc/api/directory.js'
-import { Balancer } from '../../../../src/rpc/balancing/balancer.js'
-import { member, newRegistry, takeBroadcast } from '../../../support/registry/registry-cluster.js'
-import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.js'
-import { candidate, failure, newLoad } from '../../../support/rpc/rpc-fakes.js'
+import { seededRandom } from '../../../../src/base/random.ts'
+import type { Directory } from '../../../../src/rpc/api/directory.ts'
+import { Balancer } from '../../../../src/rpc/balancing/balancer.ts'
+import { member, newRegistry, takeBroadcast } from '../../../support/registry/registry-cluster.ts'
+import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.ts'
+import { candidate, failure, newLoad } from '../../../support/rpc/rpc-fakes.ts'
 
 const FAILED = failure('REMOTE', 'yes')
 const OVERLOADED = failure('OVERLOADED', 'no')

@@ -1,8 +1,8 @@
 /** The protections of a caller affect only the service, the instance and the method that have a problem. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { currentCall, RpcError, type ShoalNode, type StubOptions } from '../../../../src/index.js'
-import { RetryBudget } from '../../../../src/rpc/calls/retry-budget.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { currentCall, RpcError, type ShoalNode, type StubOptions } from '../../../../src/index.ts'
+import { RetryBudget } from '../../../../src/rpc/calls/retry-budget.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 type Api = Record<'get' | 'pay', () => Promise<string>>
 

@@ -1,8 +1,8 @@
 /** No single instance, and no single slow call, can draw the calls away from healthy instances. */
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.js'
-import { RpcError } from '../../../../src/index.js'
-import { cluster, FAILED, fail, share } from '../../../support/rpc/shop-cluster.js'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { RpcError } from '../../../../src/index.ts'
+import { cluster, FAILED, fail, share } from '../../../support/rpc/shop-cluster.ts'
 
 describe('a broken instance that answers at once', () => {
   it.each([40, 4])('gets about its third of the calls, with one call every %i ms', async (everyMs) => {

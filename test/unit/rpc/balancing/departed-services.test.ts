@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { HealthTable } from '../../../../src/rpc/balancing/health-table.js'
-import { candidate } from '../../../support/rpc/rpc-fakes.js'
+import { HealthTable } from '../../../../src/rpc/balancing/health-table.ts'
+import { candidate } from '../../../support/rpc/rpc-fakes.ts'
 
 it('the health table forgets services that are gone, and keeps the records of a running service', () => {
   const table = new HealthTable({ isListed: (service) => service === 'orders' })

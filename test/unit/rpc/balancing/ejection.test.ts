@@ -1,9 +1,9 @@
 /** When an instance is tried last under every policy, and when it is restored. */
 import { describe, expect, it } from 'vitest'
-import { type Executed, RpcError } from '../../../../src/base/errors.js'
-import { ITEM_TIMED_OUT } from '../../../../src/rpc/api/call-failure.js'
-import { BalancedCalls } from '../../../support/rpc/balanced-calls.js'
-import { candidate, failure } from '../../../support/rpc/rpc-fakes.js'
+import { type Executed, RpcError } from '../../../../src/base/errors.ts'
+import { ITEM_TIMED_OUT } from '../../../../src/rpc/api/call-failure.ts'
+import { BalancedCalls } from '../../../support/rpc/balanced-calls.ts'
+import { candidate, failure } from '../../../support/rpc/rpc-fakes.ts'
 
 const dead = failure('UNREACHABLE', 'no')
 

@@ -1,8 +1,8 @@
 /** When the default load balancer moves calls away from a preferred zone or local instance, and when it moves them back. */
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, method } from '../../../../src/index.js'
-import { cluster, FAILED, fail, share } from '../../../support/rpc/shop-cluster.js'
+import { defineService, method } from '../../../../src/index.ts'
+import { cluster, FAILED, fail, share } from '../../../support/rpc/shop-cluster.ts'
 
 describe.each([
   { preferred: 'zone', instances: ['a1', 'a2', 'b1', 'b2'], prefix: 'a' },

@@ -1,7 +1,7 @@
 /** The default load balancer, with real nodes in virtual time: when calls leave a preferred instance, and when they return. */
 import { describe, expect, it } from 'vitest'
-import type { CallCbOptions } from '../../../../src/index.js'
-import { cluster, FAILED, fail, METHODS, share } from '../../../support/rpc/shop-cluster.js'
+import type { CallCbOptions } from '../../../../src/index.ts'
+import { cluster, FAILED, fail, METHODS, share } from '../../../support/rpc/shop-cluster.ts'
 
 it.each(['a0', 'a1'])('moves calls away from the preferred instance %s while it is slow', async (preferred) => {
   await using shop = await cluster([preferred, 'b1'])

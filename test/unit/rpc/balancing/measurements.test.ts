@@ -1,10 +1,10 @@
 /** How the load balancer measures instances, and how it paces the calls that refresh its measurements. */
 import { describe, expect, it } from 'vitest'
-import { HealthTable } from '../../../../src/rpc/balancing/health-table.js'
-import { Trials } from '../../../../src/rpc/balancing/instance-health.js'
-import { Probes } from '../../../../src/rpc/balancing/probes.js'
-import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.js'
-import { candidate, failure } from '../../../support/rpc/rpc-fakes.js'
+import { HealthTable } from '../../../../src/rpc/balancing/health-table.ts'
+import { Trials } from '../../../../src/rpc/balancing/instance-health.ts'
+import { Probes } from '../../../../src/rpc/balancing/probes.ts'
+import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.ts'
+import { candidate, failure } from '../../../support/rpc/rpc-fakes.ts'
 
 const FAILED = failure('REMOTE', 'yes')
 

@@ -1,8 +1,8 @@
 /** How many calls move to another instance when an instance is slow, new or flaky. */
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../../src/base/random.js'
-import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.js'
-import { candidate, failure } from '../../../support/rpc/rpc-fakes.js'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.ts'
+import { candidate, failure } from '../../../support/rpc/rpc-fakes.ts'
 
 const FAILED = failure('REMOTE', 'yes')
 const stable = (node: string) => ({ ...candidate(node), weight: 1 })

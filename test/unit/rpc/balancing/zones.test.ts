@@ -1,7 +1,7 @@
 /** The option `zone` of nodes and of calls. `load-balancing.test.ts` tests when calls leave their zone. */
 import { describe, expect, it } from 'vitest'
-import { diagnose } from '../../../../src/cli/doctor/diagnosis.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { diagnose } from '../../../../src/cli/doctor/diagnosis.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 describe('nodes with zones', () => {
   it('prefer their own zone, fail over to other zones, and follow the call options only and any', async () => {

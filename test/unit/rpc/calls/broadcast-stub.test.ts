@@ -10,9 +10,9 @@ import {
   type NodeResult,
   type OutgoingMiddleware,
   type ShoalNode,
-} from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
+} from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
 
 const Cache = defineService(
   'cache',

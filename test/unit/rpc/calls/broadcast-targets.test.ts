@@ -7,8 +7,8 @@ import {
   type NodeOptions,
   type NodeResult,
   type ProvideOptions,
-} from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+} from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const contract = (version: string, versions?: NodeOptions['versions']) =>
   defineService('cache', { version, versions }, { evict: method<[], void>() })

@@ -1,7 +1,7 @@
 /** Which nodes `callCbAll` calls when `nodes` is combined with a filter. */
 import { expect, it, onTestFinished } from 'vitest'
-import { type CallOptions, defineService, method } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { type CallOptions, defineService, method } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 it('callCbAll reports every node in nodes, but only the matching instances if it also has a filter', async () => {
   const net = createTestNetwork()

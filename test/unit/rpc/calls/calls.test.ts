@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
-import { defineService, method } from '../../../../src/rpc/api/contract.js'
-import { UnreachableNodes } from '../../../../src/rpc/channel/caller/unreachable-nodes.js'
+import { defineService, method } from '../../../../src/rpc/api/contract.ts'
+import { UnreachableNodes } from '../../../../src/rpc/channel/caller/unreachable-nodes.ts'
 import {
   candidate,
   directoryOf,
@@ -10,7 +10,7 @@ import {
   newCaller,
   rpcErrorOf,
   ScriptedAttempt,
-} from '../../../support/rpc/rpc-fakes.js'
+} from '../../../support/rpc/rpc-fakes.ts'
 
 const [a, b, c] = [candidate('a', true), candidate('b'), candidate('c')]
 

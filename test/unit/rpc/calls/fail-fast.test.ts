@@ -1,7 +1,7 @@
 /** The option `failFastAfter`, which ends the wait for a service that has been absent for some time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { Client, ShoalNode, StubOptions } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import type { Client, ShoalNode, StubOptions } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 let provider: ShoalNode

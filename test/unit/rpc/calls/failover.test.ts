@@ -2,10 +2,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { type CallErrorCode, type Executed, RpcError } from '../../../../src/base/errors.js'
-import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { runInCall } from '../../../../src/rpc/serving/current-call.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { type CallErrorCode, type Executed, RpcError } from '../../../../src/base/errors.ts'
+import type { CallRequest } from '../../../../src/rpc/api/call-request.ts'
+import { runInCall } from '../../../../src/rpc/serving/current-call.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 import {
   callingUsers,
   candidate,
@@ -16,7 +16,7 @@ import {
   serving,
   turns,
   unresponsive,
-} from '../../../support/rpc/rpc-fakes.js'
+} from '../../../support/rpc/rpc-fakes.ts'
 
 const CODES: readonly CallErrorCode[] = [
   'NO_INSTANCES',

@@ -1,8 +1,8 @@
 /** A header replaces every header whose name differs only in case, however it is set. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createGateway } from '../../../../src/http/index.js'
-import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const Store = defineService(
   'store',

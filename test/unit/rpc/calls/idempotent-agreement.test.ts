@@ -1,7 +1,7 @@
 /** Whether a call is repeated when the caller and the providers disagree about `idempotent`. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { defineService, method, type ShoalNode, type StubOptions } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method, type ShoalNode, type StubOptions } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const contract = (idempotent: boolean) =>
   defineService('payments', { version: '1.0.0' }, { charge: method<[], string>({ idempotent }) })

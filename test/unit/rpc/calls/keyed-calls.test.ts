@@ -1,7 +1,7 @@
 /** Calls with a `key`: every node routes a key to the same instance, as long as that instance responds. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { currentCall, defineService, method, RpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { currentCall, defineService, method, RpcError, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const KEY = 'customer-7'
 let net: TestNetwork

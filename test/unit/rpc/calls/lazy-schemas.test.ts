@@ -3,8 +3,8 @@ import * as v from 'valibot'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { z as z4 } from 'zod'
 import { z as z3 } from 'zod/v3'
-import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method, type StandardSchemaV1 } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const isKnown = async (id: number): Promise<boolean> => id >= 0
 

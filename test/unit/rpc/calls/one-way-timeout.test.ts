@@ -1,7 +1,7 @@
 /** How long the handler of a one-way call may run. */
 import { describe, expect, it } from 'vitest'
-import { currentCall, defineService, method } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { currentCall, defineService, method } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 describe.each(['local', 'remote', 'by name', 'broadcast', 'client', 'via'])('a one-way call (%s)', (way) => {
   it.each([

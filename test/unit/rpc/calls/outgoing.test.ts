@@ -1,8 +1,8 @@
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { OutgoingMiddleware } from '../../../../src/rpc/index.js'
-import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.js'
-import { callingUsers, failure, rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
+import type { OutgoingMiddleware } from '../../../../src/rpc/index.ts'
+import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.ts'
+import { callingUsers, failure, rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
 
 const never = (): Promise<never> => new Promise(() => {})
 

@@ -1,8 +1,8 @@
 /** Work that outlives the call whose handler started it: detached calls and one-way calls. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { currentCall, detached, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/nodes/test-nodes.js'
+import { currentCall, detached, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rejection } from '../../../support/nodes/test-nodes.ts'
 
 let net: TestNetwork
 

@@ -2,10 +2,10 @@
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../../src/http/index.js'
-import { type CallOptions, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { activeCall } from '../../../../src/rpc/serving/current-call.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { type CallOptions, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import { activeCall } from '../../../../src/rpc/serving/current-call.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const Probe = defineService(
   'probe',

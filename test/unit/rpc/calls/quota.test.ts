@@ -1,9 +1,9 @@
 /** How often a stub attempts a call that middleware rejects. The guide's advice on quotas depends on these counts. */
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
-import { defineService, type Middleware, method, RpcError, type StubOptions } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
+import { defineService, type Middleware, method, RpcError, type StubOptions } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
 
 const Search = defineService(
   'search',

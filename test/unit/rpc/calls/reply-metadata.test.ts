@@ -1,9 +1,9 @@
 /** Reply metadata travels from a handler to the callers that ask for it, locally and between nodes. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { addReplyMetadata, defineService, method, type ReplyMetadata, RpcError, stream } from '../../../../src/index.js'
-import { FrameKind } from '../../../../src/rpc/wire/frame.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
+import { addReplyMetadata, defineService, method, type ReplyMetadata, RpcError, stream } from '../../../../src/index.ts'
+import { FrameKind } from '../../../../src/rpc/wire/frame.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.ts'
 
 const Prices = defineService(
   'prices',

@@ -1,7 +1,7 @@
 /** A one-way call that has resolved is neither lost in a shutdown nor changed by a failover. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { RpcError } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { RpcError } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 beforeEach(() => {

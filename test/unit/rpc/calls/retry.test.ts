@@ -1,11 +1,11 @@
 /** Retry rounds: which failures cause them, how many there are, and what ends the backoff between them. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { CallErrorCode, Executed } from '../../../../src/base/errors.js'
-import type { RemoteOptions } from '../../../../src/rpc/api/call-options.js'
-import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.js'
-import { callingUsers, candidate, failure, rpcErrorOf, turns } from '../../../support/rpc/rpc-fakes.js'
-import { itInFullSuite } from '../../../support/suite-size.js'
+import type { CallErrorCode, Executed } from '../../../../src/base/errors.ts'
+import type { RemoteOptions } from '../../../../src/rpc/api/call-options.ts'
+import type { CallRequest } from '../../../../src/rpc/api/call-request.ts'
+import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.ts'
+import { callingUsers, candidate, failure, rpcErrorOf, turns } from '../../../support/rpc/rpc-fakes.ts'
+import { itInFullSuite } from '../../../support/suite-size.ts'
 
 let clock: CountingClock
 

@@ -1,8 +1,8 @@
 /** A call or a stream uses its options as they were when it was made, so the caller can reuse their objects at once. */
 import { Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { currentCall, defineService, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const Shards = defineService(
   'shards',

@@ -9,8 +9,8 @@ import {
   RpcError,
   type ShoalNode,
   stream,
-} from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.js'
+} from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.ts'
 
 const Rows = defineService(
   'rows',

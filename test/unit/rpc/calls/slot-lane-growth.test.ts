@@ -1,8 +1,8 @@
 /** A lane with many calls makes the same decisions as a sorted array would, without visiting every call to make them. */
 import { describe, expect, it } from 'vitest'
-import { RpcError } from '../../../../src/base/errors.js'
-import { randomInt, seededRandom, shuffle } from '../../../../src/base/random.js'
-import { type QueuedCall, SlotLane } from '../../../../src/rpc/calls/slot-lane.js'
+import { RpcError } from '../../../../src/base/errors.ts'
+import { randomInt, seededRandom, shuffle } from '../../../../src/base/random.ts'
+import { type QueuedCall, SlotLane } from '../../../../src/rpc/calls/slot-lane.ts'
 
 const FIXED = new RpcError('OVERLOADED', 'at its limit', { executed: 'no' })
 const SHED = new RpcError('OVERLOADED', 'shed', { executed: 'no', limit: 'adaptive' })

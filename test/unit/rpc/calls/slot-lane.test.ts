@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { RpcError } from '../../../../src/base/errors.js'
-import { type QueuedCall, SlotLane } from '../../../../src/rpc/calls/slot-lane.js'
+import { RpcError } from '../../../../src/base/errors.ts'
+import { type QueuedCall, SlotLane } from '../../../../src/rpc/calls/slot-lane.ts'
 
 const FIXED = new RpcError('OVERLOADED', 'at its limit', { executed: 'no' })
 const SHED = new RpcError('OVERLOADED', 'shed', { executed: 'no', limit: 'adaptive' })

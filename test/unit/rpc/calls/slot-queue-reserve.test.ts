@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import type { Clock } from '../../../../src/base/clock.js'
-import type { Call } from '../../../../src/rpc/calls/call.js'
-import { SlotQueue } from '../../../../src/rpc/calls/slot-queue.js'
-import type { WaitingCalls } from '../../../../src/rpc/calls/waiting-calls.js'
+import type { Clock } from '../../../../src/base/clock.ts'
+import type { Call } from '../../../../src/rpc/calls/call.ts'
+import { SlotQueue } from '../../../../src/rpc/calls/slot-queue.ts'
+import type { WaitingCalls } from '../../../../src/rpc/calls/waiting-calls.ts'
 
 it('keeps a bounded reserve for other services when one service has filled the queue', () => {
   // Time does not pass, so no call leaves the queue.

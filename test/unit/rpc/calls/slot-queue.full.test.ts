@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { type QueuedCall, SlotLane } from '../../../../src/rpc/calls/slot-lane.js'
-import { candidate } from '../../../support/rpc/rpc-fakes.js'
+import { type QueuedCall, SlotLane } from '../../../../src/rpc/calls/slot-lane.ts'
+import { candidate } from '../../../support/rpc/rpc-fakes.ts'
 
 describe('calls that are queued for instances which were frozen for 12 s', () => {
   it.each(['just started', 'served calls'])(

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { type Clock, systemClock } from '../../../../src/base/clock.js'
-import { callingUsers, failure, turns } from '../../../support/rpc/rpc-fakes.js'
+import { type Clock, systemClock } from '../../../../src/base/clock.ts'
+import { callingUsers, failure, turns } from '../../../support/rpc/rpc-fakes.ts'
 
 it('a queued call that is refused again does not release further calls, even in a slow process', async () => {
   let now = 0

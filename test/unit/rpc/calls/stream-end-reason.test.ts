@@ -1,8 +1,8 @@
 /** How a stream ends for its reader during a drain, and the reason that the option `onEnd` of `streamCb` reports. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createGateway } from '../../../../src/http/index.js'
-import { currentCall, defineService, type ShoalNode, type StreamEndReason, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { currentCall, defineService, type ShoalNode, type StreamEndReason, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const Counter = defineService('counter', { version: '1.0.0' }, { count: stream<[watchesDrain: boolean], number>() })
 const Relay = defineService('relay', { version: '1.0.0' }, { count: stream<[passes: number], number>() })

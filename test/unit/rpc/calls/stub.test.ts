@@ -9,7 +9,7 @@ import {
   isContract,
   method,
   type StubOptions,
-} from '../../../../src/rpc/index.js'
+} from '../../../../src/rpc/index.ts'
 import {
   candidate,
   directoryOf,
@@ -17,7 +17,7 @@ import {
   newCaller,
   rpcErrorOf,
   ScriptedAttempt,
-} from '../../../support/rpc/rpc-fakes.js'
+} from '../../../support/rpc/rpc-fakes.ts'
 
 const Users = defineService(
   'users',

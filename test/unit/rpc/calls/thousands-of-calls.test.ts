@@ -1,8 +1,8 @@
 /** When thousands of calls settle at once, they do so in batches, so that the caller's event loop is not blocked. */
 import { afterEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { itInFullSuite } from '../../../support/suite-size.js'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { itInFullSuite } from '../../../support/suite-size.ts'
 
 const CALLS = 2_000
 /** The most calls that settle in one turn of the event loop. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { WaitEstimate } from '../../../../src/rpc/calls/wait-estimate.js'
+import { WaitEstimate } from '../../../../src/rpc/calls/wait-estimate.ts'
 
 /** Reports `count` calls that ran one after another, and took `ms` each. */
 function afterCalls(count: number, ms: number, estimate = new WaitEstimate(0), from = 0): WaitEstimate {

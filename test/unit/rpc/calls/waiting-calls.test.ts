@@ -1,10 +1,10 @@
 /** A call that waits in backoff, in the slot queue or in middleware ends when it is cancelled or its node closes. */
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { CallOptions } from '../../../../src/rpc/api/call-options.js'
-import type { Calls } from '../../../../src/rpc/calls/calls.js'
-import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.js'
-import { callingUsers, failure, rpcErrorOf, serving } from '../../../support/rpc/rpc-fakes.js'
+import type { CallOptions } from '../../../../src/rpc/api/call-options.ts'
+import type { Calls } from '../../../../src/rpc/calls/calls.ts'
+import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.ts'
+import { callingUsers, failure, rpcErrorOf, serving } from '../../../support/rpc/rpc-fakes.ts'
 
 let clock: CountingClock
 

@@ -1,8 +1,8 @@
 /** When there are more calls than concurrency slots, calls wait for a slot as long as their deadline allows. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { isRpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/nodes/test-nodes.js'
+import { isRpcError, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rejection } from '../../../support/nodes/test-nodes.ts'
 
 let net: TestNetwork
 afterEach(() => net.close())

@@ -1,9 +1,9 @@
 /** Streams that wait for a slot and ordinary calls do not block each other. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { currentCall } from '../../../../src/index.js'
-import { resolveRpcLimits } from '../../../../src/rpc/wire/limits.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { itInFullSuite } from '../../../support/suite-size.js'
+import { currentCall } from '../../../../src/index.ts'
+import { resolveRpcLimits } from '../../../../src/rpc/wire/limits.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { itInFullSuite } from '../../../support/suite-size.ts'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -1,11 +1,11 @@
 /** Tests the deferred input of an incoming connection, and what happens to that input when the connection closes. */
 import { describe, expect, it, vi } from 'vitest'
-import { concatBytes } from '../../../../src/base/bytes.js'
-import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
-import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
-import { ScriptedServices } from '../../../support/rpc/scripted-services.js'
-import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
+import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.ts'
+import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.ts'
+import { ScriptedServices } from '../../../support/rpc/scripted-services.ts'
+import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.ts'
 
 describe('an incoming connection with deferred input', () => {
   /** Creates a server side and the bytes of four requests for it. Each handler takes 5 ms. */

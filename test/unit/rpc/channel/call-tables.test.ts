@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { PendingCalls } from '../../../../src/rpc/channel/caller/sent-calls.js'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
+import { PendingCalls } from '../../../../src/rpc/channel/caller/sent-calls.ts'
 
 interface Pending {
   id: number
   readonly deadlineAt: number
 }
 
-import { isLaterId } from '../../../../src/rpc/wire/frame.js'
+import { isLaterId } from '../../../../src/rpc/wire/frame.ts'
 
 function call(deadlineAt = Number.POSITIVE_INFINITY): Pending {
   return { id: 0, deadlineAt }

@@ -1,8 +1,8 @@
 /** The reason in a cancel frame, and the optional feature bit that a callee needs for the reason `abandoned`. */
 import { expect, it } from 'vitest'
-import { ABANDONED } from '../../../../src/base/errors.js'
-import { Feature, FrameKind, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
-import { outcomeOf, rawFrame, SessionPair, welcomeFrame } from '../../../support/rpc/session-pair.js'
+import { ABANDONED } from '../../../../src/base/errors.ts'
+import { Feature, FrameKind, OWN_FEATURES } from '../../../../src/rpc/wire/frame.ts'
+import { outcomeOf, rawFrame, SessionPair, welcomeFrame } from '../../../support/rpc/session-pair.ts'
 
 const WITH_BIT = OWN_FEATURES | Feature.abandonedCalls
 

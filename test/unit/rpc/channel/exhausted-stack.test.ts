@@ -1,10 +1,10 @@
 import { expect, it, vi } from 'vitest'
-import { AbortWatch } from '../../../../src/base/abort-watch.js'
-import { type Clock, systemClock } from '../../../../src/base/clock.js'
-import { Deadlines, type Expiring } from '../../../../src/base/deadlines.js'
-import { FairShareScheduler } from '../../../../src/rpc/channel/fair-share.js'
-import { Flusher } from '../../../../src/rpc/channel/flusher.js'
-import { SweepTimer } from '../../../../src/rpc/channel/sweep-timer.js'
+import { AbortWatch } from '../../../../src/base/abort-watch.ts'
+import { type Clock, systemClock } from '../../../../src/base/clock.ts'
+import { Deadlines, type Expiring } from '../../../../src/base/deadlines.ts'
+import { FairShareScheduler } from '../../../../src/rpc/channel/fair-share.ts'
+import { Flusher } from '../../../../src/rpc/channel/flusher.ts'
+import { SweepTimer } from '../../../../src/rpc/channel/sweep-timer.ts'
 
 const exhausted = (): never => {
   throw new RangeError('Maximum call stack size exceeded')

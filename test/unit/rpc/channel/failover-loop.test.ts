@@ -1,6 +1,6 @@
 /** A call whose only instance is unresponsive fails over once. When it returns to that instance, it waits there. */
 import { expect, it } from 'vitest'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 it.each(['before', 'just after'])(
   'a call to a partitioned instance is not retried in a loop, %s the node has subscribed',

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { DeferredInput, UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.js'
-import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
-import { ReceiveSlabs } from '../../../../src/rpc/wire/slabs.js'
-import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
+import { DeferredInput, UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.ts'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.ts'
+import { ReceiveSlabs } from '../../../../src/rpc/wire/slabs.ts'
+import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.ts'
 
 function openConnection() {
   const loop = new ManualEventLoop()

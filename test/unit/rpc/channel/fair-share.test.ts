@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { type FairShare, UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.js'
-import { ItemPump } from '../../../../src/rpc/streams/item-pump.js'
-import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.js'
-import { ScriptedServices } from '../../../support/rpc/scripted-services.js'
-import { SessionPair } from '../../../support/rpc/session-pair.js'
+import type { CallRequest } from '../../../../src/rpc/api/call-request.ts'
+import { type FairShare, UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.ts'
+import { ItemPump } from '../../../../src/rpc/streams/item-pump.ts'
+import { ManualEventLoop } from '../../../support/rpc/manual-event-loop.ts'
+import { ScriptedServices } from '../../../support/rpc/scripted-services.ts'
+import { SessionPair } from '../../../support/rpc/session-pair.ts'
 
 describe('the fair-share scheduler', () => {
   it('gives a connection one millisecond, and less while other connections wait', async () => {

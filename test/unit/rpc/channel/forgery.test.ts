@@ -1,14 +1,14 @@
 /** Sends forged frames to a real callee, and checks that the call context which handlers see stays correct. */
 import { describe, expect, it } from 'vitest'
-import { type CallContext, currentCall } from '../../../../src/rpc/index.js'
-import type { ByteWriter } from '../../../../src/rpc/wire/bytes.js'
-import { encodeRequestHead, type RequestHead } from '../../../../src/rpc/wire/envelope.js'
-import { FrameKind, OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
-import { encodeHello, type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from '../../../../src/rpc/wire/hello.js'
-import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
-import { bodyOf } from '../../../support/rpc/scripted-callee.js'
-import { serving } from '../../../support/rpc/serving.js'
-import { ManualLink, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
+import { type CallContext, currentCall } from '../../../../src/rpc/index.ts'
+import type { ByteWriter } from '../../../../src/rpc/wire/bytes.ts'
+import { encodeRequestHead, type RequestHead } from '../../../../src/rpc/wire/envelope.ts'
+import { FrameKind, OWN_FEATURES } from '../../../../src/rpc/wire/frame.ts'
+import { encodeHello, type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from '../../../../src/rpc/wire/hello.ts'
+import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.ts'
+import { bodyOf } from '../../../support/rpc/scripted-callee.ts'
+import { serving } from '../../../support/rpc/serving.ts'
+import { ManualLink, rawFrame, SessionPair } from '../../../support/rpc/session-pair.ts'
 
 const HELLO: Hello = {
   protocolMin: PROTOCOL_MIN,

@@ -1,10 +1,10 @@
 /** The window for unacknowledged fragments, between both sides of a connection over a simulated link. */
 
 import { describe, expect, it } from 'vitest'
-import { randomInt, seededRandom } from '../../../../src/base/random.js'
-import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.js'
-import { FragmentWindow, WINDOW_FRAGMENTS_MAX } from '../../../../src/rpc/channel/fragment-window.js'
-import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
+import { randomInt, seededRandom } from '../../../../src/base/random.ts'
+import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.ts'
+import { FragmentWindow, WINDOW_FRAGMENTS_MAX } from '../../../../src/rpc/channel/fragment-window.ts'
+import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
 import {
   type ManualLink,
   outcomeOf,
@@ -12,8 +12,8 @@ import {
   rawFrame,
   SessionPair,
   type StartedCall,
-} from '../../../support/rpc/session-pair.js'
-import { cases, itInFullSuite, TEST_SEED } from '../../../support/suite-size.js'
+} from '../../../support/rpc/session-pair.ts'
+import { cases, itInFullSuite, TEST_SEED } from '../../../support/suite-size.ts'
 
 const seed = TEST_SEED
 const MIB = 1_048_576

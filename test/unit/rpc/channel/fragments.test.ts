@@ -3,12 +3,12 @@ import {
   FRAGMENT_BYTES,
   OPEN_MESSAGES_MAX,
   UNFRAGMENTED_BYTES_MAX,
-} from '../../../../src/rpc/channel/fragment-queue.js'
-import { Reassembly } from '../../../../src/rpc/channel/reassembly.js'
-import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { FrameKind, FrameReader, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
-import { ManualLink, writerTo } from '../../../support/rpc/session-pair.js'
+} from '../../../../src/rpc/channel/fragment-queue.ts'
+import { Reassembly } from '../../../../src/rpc/channel/reassembly.ts'
+import { PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { FrameKind, FrameReader, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.ts'
+import { ManualLink, writerTo } from '../../../support/rpc/session-pair.ts'
 
 const span = (bytes: Uint8Array) => ({ bytes, start: 0, end: bytes.length })
 const filled = (length: number, value = 1): Uint8Array => new Uint8Array(length).fill(value)

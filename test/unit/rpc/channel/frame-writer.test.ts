@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { type Flushable, Flusher } from '../../../../src/rpc/channel/flusher.js'
-import type { Link } from '../../../../src/rpc/channel/socket.js'
-import { FrameKind } from '../../../../src/rpc/wire/frame.js'
-import { Slabs } from '../../../../src/rpc/wire/slabs.js'
-import { writerTo } from '../../../support/rpc/session-pair.js'
+import { type Flushable, Flusher } from '../../../../src/rpc/channel/flusher.ts'
+import type { Link } from '../../../../src/rpc/channel/socket.ts'
+import { FrameKind } from '../../../../src/rpc/wire/frame.ts'
+import { Slabs } from '../../../../src/rpc/wire/slabs.ts'
+import { writerTo } from '../../../support/rpc/session-pair.ts'
 
 class CountingFlusher extends Flusher {
   scheduled = 0

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import type { RpcError } from '../../../../src/base/errors.js'
-import { unresponsiveAttemptOf } from '../../../../src/rpc/api/call-failure.js'
-import type { ConnectionEnd } from '../../../../src/rpc/channel/caller/client-side.js'
-import { readU32 } from '../../../../src/rpc/wire/bytes.js'
-import { FrameKind, LENGTH_BYTES } from '../../../../src/rpc/wire/frame.js'
-import { SessionPair } from '../../../support/rpc/session-pair.js'
+import type { RpcError } from '../../../../src/base/errors.ts'
+import { unresponsiveAttemptOf } from '../../../../src/rpc/api/call-failure.ts'
+import type { ConnectionEnd } from '../../../../src/rpc/channel/caller/client-side.ts'
+import { readU32 } from '../../../../src/rpc/wire/bytes.ts'
+import { FrameKind, LENGTH_BYTES } from '../../../../src/rpc/wire/frame.ts'
+import { SessionPair } from '../../../support/rpc/session-pair.ts'
 
 const SWEEP_MS = 25
 

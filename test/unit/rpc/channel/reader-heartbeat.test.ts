@@ -1,10 +1,10 @@
 /** When a reader that blocks the event loop pings its providers, and when it yields. */
 import { expect, it } from 'vitest'
-import { systemClock } from '../../../../src/base/clock.js'
-import { ReaderHeartbeat } from '../../../../src/rpc/channel/caller/reader-heartbeat.js'
-import { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
-import { windowFor } from '../../../../src/rpc/streams/stream-window.js'
-import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
+import { systemClock } from '../../../../src/base/clock.ts'
+import { ReaderHeartbeat } from '../../../../src/rpc/channel/caller/reader-heartbeat.ts'
+import { ReceivedItems } from '../../../../src/rpc/streams/received-items.ts'
+import { windowFor } from '../../../../src/rpc/streams/stream-window.ts'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.ts'
 
 function setUp() {
   let now = 0

@@ -1,7 +1,7 @@
 /** A request that fails while it is being written must not leave anything behind that corrupts later requests. */
 import { expect, it, vi } from 'vitest'
-import { RequestWriter } from '../../../../src/rpc/channel/caller/requests.js'
-import { FrameWriter } from '../../../../src/rpc/channel/frame-writer.js'
+import { RequestWriter } from '../../../../src/rpc/channel/caller/requests.ts'
+import { FrameWriter } from '../../../../src/rpc/channel/frame-writer.ts'
 
 function connection() {
   const frames = new FrameWriter({ slabs: { take: () => new Uint8Array(1_024) }, codec: {} } as never, 0)

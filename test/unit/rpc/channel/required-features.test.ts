@@ -1,7 +1,7 @@
 /** Both sides of a connection refuse a peer that lacks a feature bit. */
 import { expect, it } from 'vitest'
-import { OWN_FEATURES } from '../../../../src/rpc/wire/frame.js'
-import { helloFrame, SessionPair, welcomeFrame } from '../../../support/rpc/session-pair.js'
+import { OWN_FEATURES } from '../../../../src/rpc/wire/frame.ts'
+import { helloFrame, SessionPair, welcomeFrame } from '../../../support/rpc/session-pair.ts'
 
 const REQUIRED = Array.from({ length: 31 }, (_, index) => 1 << index).filter((bit) => (OWN_FEATURES & bit) !== 0)
 

@@ -2,14 +2,14 @@
  * Checks that the budget accounts for the memory which a connection really retains, so that its limits bound memory.
  */
 import { expect, it } from 'vitest'
-import { FRAGMENT_BYTES_MIN, PARTIAL_MESSAGES_MAX, Reassembly } from '../../../../src/rpc/channel/reassembly.js'
-import { FrameKind, FrameReader, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
-import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
-import { FREE_BYTES_MAX, ReceiveSlabs } from '../../../../src/rpc/wire/slabs.js'
-import { heldBytes } from '../../../fuzz/allocation-gauge.js'
-import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
-import { until } from '../../../support/until.js'
+import { FRAGMENT_BYTES_MIN, PARTIAL_MESSAGES_MAX, Reassembly } from '../../../../src/rpc/channel/reassembly.ts'
+import { FrameKind, FrameReader, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
+import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.ts'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.ts'
+import { FREE_BYTES_MAX, ReceiveSlabs } from '../../../../src/rpc/wire/slabs.ts'
+import { heldBytes } from '../../../fuzz/allocation-gauge.ts'
+import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.ts'
+import { until } from '../../../support/until.ts'
 
 const CONNECTIONS = 40
 const MIB = 1024 * 1024

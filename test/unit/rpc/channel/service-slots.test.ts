@@ -1,7 +1,7 @@
 /** How the services that one connection calls share its concurrency slots. */
 import { expect, it } from 'vitest'
-import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { outcomeOf, SessionPair } from '../../../support/rpc/session-pair.js'
+import type { CallRequest } from '../../../../src/rpc/api/call-request.ts'
+import { outcomeOf, SessionPair } from '../../../support/rpc/session-pair.ts'
 
 /** A connection with 16 slots, whose handlers run until `finish` is called for their service. */
 function connect() {

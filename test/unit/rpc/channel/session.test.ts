@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import type { RpcError } from '../../../../src/base/errors.js'
-import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { CallerSlots } from '../../../../src/rpc/serving/admission/capacity.js'
-import type { CallServer } from '../../../../src/rpc/serving/incoming-call.js'
-import { encodeGoingAway } from '../../../../src/rpc/wire/envelope.js'
-import { FrameKind } from '../../../../src/rpc/wire/frame.js'
-import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
-import { bodyOf } from '../../../support/rpc/scripted-callee.js'
-import { outcomeOf, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
+import type { RpcError } from '../../../../src/base/errors.ts'
+import type { CallRequest } from '../../../../src/rpc/api/call-request.ts'
+import { CallerSlots } from '../../../../src/rpc/serving/admission/capacity.ts'
+import type { CallServer } from '../../../../src/rpc/serving/incoming-call.ts'
+import { encodeGoingAway } from '../../../../src/rpc/wire/envelope.ts'
+import { FrameKind } from '../../../../src/rpc/wire/frame.ts'
+import { FRAME_BYTES_MAX } from '../../../../src/rpc/wire/limits.ts'
+import { bodyOf } from '../../../support/rpc/scripted-callee.ts'
+import { outcomeOf, rawFrame, SessionPair } from '../../../support/rpc/session-pair.ts'
 
 function pair({
   callerFrameBytesMax = FRAME_BYTES_MAX,

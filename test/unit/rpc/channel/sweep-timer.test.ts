@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { Clock, Timer } from '../../../../src/base/clock.js'
-import { SweepTimer } from '../../../../src/rpc/channel/sweep-timer.js'
+import type { Clock, Timer } from '../../../../src/base/clock.ts'
+import { SweepTimer } from '../../../../src/rpc/channel/sweep-timer.ts'
 
 /** Creates a sweep timer on a manual clock. After a `stall`, the timer that was due fires late. */
 function swept(due: () => number | undefined) {

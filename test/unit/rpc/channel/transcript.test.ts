@@ -2,13 +2,13 @@
  * Checks the RPC wire format against a golden transcript, and checks that additions by later versions are tolerated.
  */
 import { describe, expect, it } from 'vitest'
-import { RpcError } from '../../../../src/base/errors.js'
-import type { RemoteAttempt } from '../../../../src/rpc/channel/caller/attempt.js'
-import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
-import { findInput } from '../../../../src/rpc/streams/user-streams.js'
-import { FrameKind, isKnownKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { readTranscript, Transcript, unpacked } from '../../../support/rpc/rpc-transcript.js'
-import { outcomeOf, rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
+import { RpcError } from '../../../../src/base/errors.ts'
+import type { RemoteAttempt } from '../../../../src/rpc/channel/caller/attempt.ts'
+import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.ts'
+import { findInput } from '../../../../src/rpc/streams/user-streams.ts'
+import { FrameKind, isKnownKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
+import { readTranscript, Transcript, unpacked } from '../../../support/rpc/rpc-transcript.ts'
+import { outcomeOf, rawFrame, SessionPair } from '../../../support/rpc/session-pair.ts'
 
 /** One value of each serializable type. */
 const VALUES = [

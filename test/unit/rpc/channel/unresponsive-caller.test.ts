@@ -1,7 +1,7 @@
 /** Tests incoming connections whose callers have become unresponsive, in virtual time. */
 import { expect, it } from 'vitest'
-import { FrameKind, LENGTH_BYTES, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { rawFrame, SessionPair, welcomeFrame } from '../../../support/rpc/session-pair.js'
+import { FrameKind, LENGTH_BYTES, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
+import { rawFrame, SessionPair, welcomeFrame } from '../../../support/rpc/session-pair.ts'
 
 const SWEEP_MS = 250
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { DECODED_BYTES_MAX } from '../../../../src/base/msgpack-scan.js'
-import { isBundled } from '../../../../src/rpc/codec/bundle.js'
-import { MsgpackCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { NOT_PLAIN, PlainReader } from '../../../../src/rpc/codec/reader.js'
+import { DECODED_BYTES_MAX } from '../../../../src/base/msgpack-scan.ts'
+import { isBundled } from '../../../../src/rpc/codec/bundle.ts'
+import { MsgpackCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { NOT_PLAIN, PlainReader } from '../../../../src/rpc/codec/reader.ts'
 
 /** This string is long enough to start a bundle. */
 const FIRST = 'x'.repeat(96)

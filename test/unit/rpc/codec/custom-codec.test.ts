@@ -1,7 +1,7 @@
 /** Tests that a custom codec owns the bytes that it decodes. */
 import { deserialize, serialize } from 'node:v8'
 import { expect, it } from 'vitest'
-import { resolveCodec } from '../../../../src/rpc/codec/codec.js'
+import { resolveCodec } from '../../../../src/rpc/codec/codec.ts'
 
 it('a result of a custom codec keeps its bytes when the receive buffer is reused', () => {
   const codec = resolveCodec({ name: 'v8', encode: serialize, decode: deserialize }, {})

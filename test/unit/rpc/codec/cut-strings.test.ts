@@ -1,6 +1,6 @@
 /** Tests strings that were cut inside a surrogate pair, often enough for V8 to optimize the codec. */
 import { expect, it } from 'vitest'
-import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.js'
+import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
 
 const TEXT = '😀'.repeat(200)
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { DECODED_BYTES_MAX } from '../../../../src/base/msgpack-scan.js'
-import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { remoteFailureFromPayload, remoteFailureToPayload } from '../../../../src/rpc/codec/remote-payload.js'
-import { SessionPair } from '../../../support/rpc/session-pair.js'
+import { DECODED_BYTES_MAX } from '../../../../src/base/msgpack-scan.ts'
+import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { remoteFailureFromPayload, remoteFailureToPayload } from '../../../../src/rpc/codec/remote-payload.ts'
+import { SessionPair } from '../../../support/rpc/session-pair.ts'
 
 /** Scaled-down limits, with which the same kinds of payload pass and fail in less time. */
 const limits = { payloadBytesMax: 262_144, decodedBytesMax: DECODED_BYTES_MAX / 64 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.js'
+import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
 
 /** Yields integers whose V8 hash has `low` as its lowest bits, by inverting the hash. */
 function* collidingIntegers(low: number): Generator<number> {

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { encode } from '@msgpack/msgpack'
 import { describe, expect, it } from 'vitest'
-import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.js'
+import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
 
 const CODECS = {
   plain: new PlainCodec(),

@@ -1,9 +1,9 @@
 /** A value above the size limit is refused once the encoder reaches the limit, so the rest of it is never read. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ShoalNode } from '../../../../src/index.js'
-import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/nodes/test-nodes.js'
+import type { ShoalNode } from '../../../../src/index.ts'
+import { PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rejection } from '../../../support/nodes/test-nodes.ts'
 
 interface Reports {
   take(rows: object[]): void

@@ -1,11 +1,11 @@
 import { ExtData, encode } from '@msgpack/msgpack'
 import { describe, expect, it } from 'vitest'
-import { DECODED_BYTES_MAX } from '../../../../src/base/msgpack-scan.js'
-import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { Extension } from '../../../../src/rpc/codec/extensions.js'
-import { NOT_PLAIN, PlainReader } from '../../../../src/rpc/codec/reader.js'
-import { DEPTH_MAX } from '../../../../src/rpc/codec/values.js'
-import { PlainWriter } from '../../../../src/rpc/codec/writer.js'
+import { DECODED_BYTES_MAX } from '../../../../src/base/msgpack-scan.ts'
+import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { Extension } from '../../../../src/rpc/codec/extensions.ts'
+import { NOT_PLAIN, PlainReader } from '../../../../src/rpc/codec/reader.ts'
+import { DEPTH_MAX } from '../../../../src/rpc/codec/values.ts'
+import { PlainWriter } from '../../../../src/rpc/codec/writer.ts'
 
 const reference = new MsgpackCodec()
 

@@ -1,9 +1,9 @@
 /** A Temporal value that the caller replaces after a call or a `publish` does not reach the receiver. */
 import { Temporal } from 'temporal-polyfill'
 import { expect, it } from 'vitest'
-import { trySnapshot } from '../../../../src/events/data-snapshot.js'
-import { PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { SerializedArguments } from '../../../../src/rpc/codec/serialized-arguments.js'
+import { trySnapshot } from '../../../../src/events/data-snapshot.ts'
+import { PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { SerializedArguments } from '../../../../src/rpc/codec/serialized-arguments.ts'
 
 const codec = new PlainCodec()
 const day = (number: number) => new Temporal.PlainDate(2030, 1, number)

@@ -7,18 +7,18 @@ import { Temporal } from 'temporal-polyfill'
 import { Temporal as Polyfill } from 'temporal-polyfill/implementation'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { defineService, method, stream } from '../../../../src/index.js'
-import { ApplicationTypes } from '../../../../src/rpc/codec/application-types.js'
-import { MsgpackCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { Extension } from '../../../../src/rpc/codec/extensions.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method, stream } from '../../../../src/index.ts'
+import { ApplicationTypes } from '../../../../src/rpc/codec/application-types.ts'
+import { MsgpackCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { Extension } from '../../../../src/rpc/codec/extensions.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 import {
   describeTemporal,
   TEMPORAL_KINDS,
   TEMPORAL_TEXTS,
   temporalValue,
-} from '../../../support/rpc/temporal-values.js'
-import { TEST_SEED } from '../../../support/suite-size.js'
+} from '../../../support/rpc/temporal-values.ts'
+import { TEST_SEED } from '../../../support/suite-size.ts'
 
 const DAY = TEMPORAL_TEXTS.PlainDate
 const day = Temporal.PlainDate.from(DAY)

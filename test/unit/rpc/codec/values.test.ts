@@ -1,8 +1,8 @@
 import { runInNewContext } from 'node:vm'
 import { Encoder, ExtData, encode } from '@msgpack/msgpack'
 import { describe, expect, it } from 'vitest'
-import { PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { DEPTH_MAX, ValueError } from '../../../../src/rpc/codec/values.js'
+import { PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { DEPTH_MAX, ValueError } from '../../../../src/rpc/codec/values.ts'
 
 const codec = new PlainCodec()
 

@@ -2,8 +2,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
-import { currentCall, defineService, detached, stream } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { currentCall, defineService, detached, stream } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 /** Records the tenant each time that it is started. */
 class Query {

@@ -1,6 +1,6 @@
 /** The table of call counters stays bounded without hiding new services. */
 import { expect, it } from 'vitest'
-import { CallCounters, sumOf } from '../../../../src/rpc/measuring/call-counters.js'
+import { CallCounters, sumOf } from '../../../../src/rpc/measuring/call-counters.ts'
 
 it('names a new service after many others have come and gone, and keeps busy services and the totals', () => {
   const counters = new CallCounters(

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { type Admission, type Authorize, currentCall } from '../../../../src/rpc/index.js'
-import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
-import { endOf, fakedClock, serving } from '../../../support/rpc/serving.js'
+import { type Admission, type Authorize, currentCall } from '../../../../src/rpc/index.ts'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
+import { endOf, fakedClock, serving } from '../../../support/rpc/serving.ts'
 
 interface Deferred<T> {
   readonly promise: Promise<T>

@@ -1,8 +1,8 @@
 /** `runInCall` enters a call with `enterWith`, and must behave like `AsyncLocalStorage.run`. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, it } from 'vitest'
-import { activeCall, runInCall } from '../../../../src/rpc/serving/current-call.js'
-import { servedCall } from '../../../support/rpc/rpc-fakes.js'
+import { activeCall, runInCall } from '../../../../src/rpc/serving/current-call.ts'
+import { servedCall } from '../../../support/rpc/rpc-fakes.ts'
 
 const tenant = new AsyncLocalStorage<string>()
 const context = (): string => `${tenant.getStore()} in ${activeCall()?.method}`

@@ -2,10 +2,10 @@
 import { SpanStatusCode } from '@opentelemetry/api'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../../src/index.js'
-import type { LogFields } from '../../../../src/node/logging/logger.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { RecordedSpans } from '../../../support/observability/recorded-spans.js'
+import { defineService, isRpcError, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import type { LogFields } from '../../../../src/node/logging/logger.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { RecordedSpans } from '../../../support/observability/recorded-spans.ts'
 
 class Decimal {
   toFixed = (): string => '12.5'

@@ -1,7 +1,7 @@
 /** What a caller receives when a handler throws a copy of the error of a nested call. */
 import { describe, expect, it } from 'vitest'
-import type { RpcError } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import type { RpcError } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 describe.each(['local', 'remote'])('a %s handler that throws', (placement) => {
   async function receivedFor(copy: (error: RpcError) => unknown) {

@@ -1,10 +1,10 @@
 /** The memory of the copies that calls make of their arguments and results. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { budgetOf } from '../../../../src/base/memory-budget.js'
-import { isRpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { MIB, newBudget } from '../../../support/budgets.js'
-import { assumeHeapLimit } from '../../../support/heap-limit.js'
+import { budgetOf } from '../../../../src/base/memory-budget.ts'
+import { isRpcError, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { MIB, newBudget } from '../../../support/budgets.ts'
+import { assumeHeapLimit } from '../../../support/heap-limit.ts'
 
 const FILE = Buffer.alloc(MIB / 8, 1)
 const TEXT = 't'.repeat(MIB / 8)

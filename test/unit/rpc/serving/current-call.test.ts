@@ -1,8 +1,8 @@
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import { currentCall } from '../../../../src/rpc/index.js'
-import { candidate, directoryOf, newCaller, rpcErrorOf, ScriptedAttempt } from '../../../support/rpc/rpc-fakes.js'
-import { serving } from '../../../support/rpc/serving.js'
+import { currentCall } from '../../../../src/rpc/index.ts'
+import { candidate, directoryOf, newCaller, rpcErrorOf, ScriptedAttempt } from '../../../support/rpc/rpc-fakes.ts'
+import { serving } from '../../../support/rpc/serving.ts'
 
 /** Serves the handler `get`, and returns `nested`, which calls another service. */
 function setup(get: (...args: never[]) => unknown) {

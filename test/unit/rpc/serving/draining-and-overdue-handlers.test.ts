@@ -1,8 +1,8 @@
 /** Handlers are notified when their service drains, and handlers that outlive their call eventually lose their slot. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, defineService, type ShoalNode, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rejection } from '../../../support/nodes/test-nodes.js'
+import { currentCall, defineService, type ShoalNode, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rejection } from '../../../support/nodes/test-nodes.ts'
 
 let net: TestNetwork
 let web: ShoalNode

@@ -1,8 +1,8 @@
 /** The provider reduces the data of a typed error to the fields of its schema. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineService, isRpcError, method, type RpcError, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { defineService, isRpcError, method, type RpcError, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const errors = {
   LOCKED: z.object({ id: z.string(), since: z.date() }),

@@ -8,7 +8,7 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, it, onTestFinished } from 'vitest'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 setFlagsFromString('--expose-gc')
 const gc = runInNewContext('gc') as (options?: { type: 'minor' }) => void

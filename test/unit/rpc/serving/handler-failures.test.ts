@@ -1,8 +1,8 @@
 /** How values that handlers throw are reported to the caller and to the provider. */
 import { describe, expect, it } from 'vitest'
-import { RpcError } from '../../../../src/base/errors.js'
-import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
-import { serving } from '../../../support/rpc/serving.js'
+import { RpcError } from '../../../../src/base/errors.ts'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
+import { serving } from '../../../support/rpc/serving.ts'
 
 const failure = (thrown: unknown): Promise<RpcError> =>
   rpcErrorOf(serving({ get: () => Promise.reject(thrown) }).call())

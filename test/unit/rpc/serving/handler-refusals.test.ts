@@ -3,9 +3,9 @@
  * refusal.
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { currentCall, RpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
+import { currentCall, RpcError, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
 
 const away = (code: 'UNAVAILABLE' | 'OVERLOADED' | 'UNAUTHORIZED' = 'UNAVAILABLE'): RpcError =>
   new RpcError(code, 'the database is away', { executed: 'no' })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { outcomeOf, SessionPair } from '../../../support/rpc/session-pair.js'
+import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { outcomeOf, SessionPair } from '../../../support/rpc/session-pair.ts'
 
 /** A session that has completed its handshake. */
 function connected(): SessionPair {

@@ -1,9 +1,9 @@
 /** Every path that validates input from elsewhere stops early in a large invalid value. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
-import { createGateway } from '../../../../src/http/index.js'
-import { defineService, event, method } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createGateway } from '../../../../src/http/index.ts'
+import { defineService, event, method } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 /** The number of issues that the schema has built. */

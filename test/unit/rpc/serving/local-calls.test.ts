@@ -1,12 +1,12 @@
 /** Calls within one process. `integration/rpc/rpc-executed.test.ts` covers the behaviour they share with remote calls. */
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { CallRequest } from '../../../../src/rpc/api/call-request.js'
-import { currentCall } from '../../../../src/rpc/index.js'
-import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.js'
-import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.js'
-import { type Serving, serving } from '../../../support/rpc/serving.js'
-import { itInFullSuite } from '../../../support/suite-size.js'
+import type { CallRequest } from '../../../../src/rpc/api/call-request.ts'
+import { currentCall } from '../../../../src/rpc/index.ts'
+import { type CountingClock, countingClock } from '../../../support/rpc/counting-clock.ts'
+import { rpcErrorOf } from '../../../support/rpc/rpc-fakes.ts'
+import { type Serving, serving } from '../../../support/rpc/serving.ts'
+import { itInFullSuite } from '../../../support/suite-size.ts'
 
 const never = (): Promise<never> => new Promise(() => {})
 

@@ -1,12 +1,12 @@
 /** Calls whose callers hold memory of the budget while they wait. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { ABANDONED } from '../../../../src/base/errors.js'
-import { budgetOf } from '../../../../src/base/memory-budget.js'
-import { currentCall, isRpcError, type ShoalNode } from '../../../../src/index.js'
-import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
-import { MIB } from '../../../support/budgets.js'
-import { assumeHeapLimit } from '../../../support/heap-limit.js'
+import { ABANDONED } from '../../../../src/base/errors.ts'
+import { budgetOf } from '../../../../src/base/memory-budget.ts'
+import { currentCall, isRpcError, type ShoalNode } from '../../../../src/index.ts'
+import type { IncomingCall } from '../../../../src/rpc/serving/incoming-call.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
+import { MIB } from '../../../support/budgets.ts'
+import { assumeHeapLimit } from '../../../support/heap-limit.ts'
 
 /** A heap limit of 4 MiB gives a budget of 2 MiB, with a reserve of 512 KiB. */
 const PAGE = 'p'.repeat(MIB / 8)

@@ -1,8 +1,8 @@
 /** Only an error that user code has constructed can refuse a call. Errors that shoal creates never do. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { RpcError as InternalRpcError, invalidArgument } from '../../../../src/base/errors.js'
-import { RpcError, type ShoalNode } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { RpcError as InternalRpcError, invalidArgument } from '../../../../src/base/errors.ts'
+import { RpcError, type ShoalNode } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork | undefined
 afterEach(() => net?.close())
@@ -31,7 +31,7 @@ const RAN_ONCE = { runs: 1, error: { code: 'REMOTE', executed: 'yes' } }
 const REFUSED = { error: { code: 'UNAVAILABLE', executed: 'no' } }
 
 /** Loads the errors as a second copy of the package would. */
-function secondCopy(): Promise<typeof import('../../../../src/base/errors.js')> {
+function secondCopy(): Promise<typeof import('../../../../src/base/errors.ts')> {
   const path = '../../../../src/base/errors.ts?second-copy'
   return import(path)
 }

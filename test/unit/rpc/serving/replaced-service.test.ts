@@ -1,7 +1,7 @@
 /** A node stops a service and provides another version while a call to the first version is on its way. */
 import { expect, it } from 'vitest'
-import { defineService, method } from '../../../../src/index.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method } from '../../../../src/index.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 function refunds(version: string, idempotent: boolean, versions: 'any' | 'compatible' = 'any') {
   return defineService('refunds', { version, versions }, { refund: method<[], string>({ idempotent }) })

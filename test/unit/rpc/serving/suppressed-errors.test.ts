@@ -1,8 +1,8 @@
 /** If both a handler and the disposal of one of its resources fail, the message has both errors. */
 import { runInNewContext } from 'node:vm'
 import { expect, it } from 'vitest'
-import { messageOf } from '../../../../src/base/names.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
+import { messageOf } from '../../../../src/base/names.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 const failing = (message: string): Disposable => ({
   [Symbol.dispose]() {

@@ -2,7 +2,7 @@ import { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { PassThrough, Readable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
-import { findInput } from '../../../../src/rpc/streams/user-streams.js'
+import { findInput } from '../../../../src/rpc/streams/user-streams.ts'
 
 describe('a stream argument whose call has ended', () => {
   it('is destroyed without an unhandled error if it was never opened', async () => {

@@ -1,7 +1,7 @@
 /** A provider ends the streams of a client that is gone, and keeps those of callers that are only slow or paused. */
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { type Client, currentCall, defineService, stream } from '../../../../src/index.js'
-import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.js'
+import { type Client, currentCall, defineService, stream } from '../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork, type TestNodeOptions } from '../../../../src/testing/index.ts'
 
 const Feed = defineService(
   'feed',

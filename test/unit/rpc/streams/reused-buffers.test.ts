@@ -1,6 +1,6 @@
 /** A producer may refill a buffer after `yield`, wherever the reader of its stream runs. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 let net: TestNetwork
 beforeEach(() => {

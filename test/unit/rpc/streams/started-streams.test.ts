@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { PassThrough, Readable, Transform } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 const REMEDY = /had taken bytes from it.*pipe it into a PassThrough/
 

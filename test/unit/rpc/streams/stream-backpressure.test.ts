@@ -1,12 +1,12 @@
 /** Tests streams of large items on one connection: how many bytes are queued, and the order in which they send. */
 import { describe, expect, it } from 'vitest'
-import { UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.js'
-import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.js'
-import type { Link } from '../../../../src/rpc/channel/socket.js'
-import { MsgpackCodec } from '../../../../src/rpc/codec/codec.js'
-import { ItemPump } from '../../../../src/rpc/streams/item-pump.js'
-import { ItemSender } from '../../../../src/rpc/streams/item-sender.js'
-import { writerTo } from '../../../support/rpc/session-pair.js'
+import { UNLIMITED_SHARE } from '../../../../src/rpc/channel/fair-share.ts'
+import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.ts'
+import type { Link } from '../../../../src/rpc/channel/socket.ts'
+import { MsgpackCodec } from '../../../../src/rpc/codec/codec.ts'
+import { ItemPump } from '../../../../src/rpc/streams/item-pump.ts'
+import { ItemSender } from '../../../../src/rpc/streams/item-sender.ts'
+import { writerTo } from '../../../support/rpc/session-pair.ts'
 
 /** The queue size at which streams stop producing items. */
 const ROOM_BYTES = 4 * FRAGMENT_BYTES

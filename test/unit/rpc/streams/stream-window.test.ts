@@ -1,8 +1,8 @@
 /** Tests how the window of a stream adapts to a simulated link with a given round-trip time and bandwidth. */
 import { describe, expect, it } from 'vitest'
-import { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
-import { type InitialWindow, StreamWindow, windowFor } from '../../../../src/rpc/streams/stream-window.js'
-import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
+import { ReceivedItems } from '../../../../src/rpc/streams/received-items.ts'
+import { type InitialWindow, StreamWindow, windowFor } from '../../../../src/rpc/streams/stream-window.ts'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.ts'
 
 const ITEM_BYTES = 16_384
 

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { RpcError } from '../../../../src/base/errors.js'
-import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.js'
-import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
-import { ITEMS_WINDOW, windowFor } from '../../../../src/rpc/streams/stream-window.js'
-import { findInput } from '../../../../src/rpc/streams/user-streams.js'
-import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { creditBody, outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.js'
+import { RpcError } from '../../../../src/base/errors.ts'
+import { FRAGMENT_BYTES } from '../../../../src/rpc/channel/fragment-queue.ts'
+import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.ts'
+import { ITEMS_WINDOW, windowFor } from '../../../../src/rpc/streams/stream-window.ts'
+import { findInput } from '../../../../src/rpc/streams/user-streams.ts'
+import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
+import { creditBody, outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.ts'
 
 function readerOf({ outcome }: StartedCall): ReceivedItems {
   if (outcome === undefined || 'error' in outcome) throw new Error('the stream has not begun')

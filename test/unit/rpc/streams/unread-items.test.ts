@@ -2,10 +2,10 @@
  * Tests the memory limits for received items that have not been read, and what happens to a stream that exceeds them.
  */
 import { describe, expect, it } from 'vitest'
-import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
-import { findInput } from '../../../../src/rpc/streams/user-streams.js'
-import { FrameKind } from '../../../../src/rpc/wire/frame.js'
-import { outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.js'
+import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.ts'
+import { findInput } from '../../../../src/rpc/streams/user-streams.ts'
+import { FrameKind } from '../../../../src/rpc/wire/frame.ts'
+import { outcomeOf, SessionPair, type StartedCall } from '../../../support/rpc/session-pair.ts'
 
 const BUDGET_BYTES = 4_000_000
 const LONG_BYTES = 400_000

@@ -1,7 +1,7 @@
 /** Tests uploads that a handler reads twice, and streams that two calls share. */
 import { Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 type Upload = AsyncIterableIterator<number>
 

@@ -3,9 +3,9 @@ import { EventEmitter } from 'node:events'
 import { createInterface } from 'node:readline'
 import { PassThrough, Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { defineService, method, RpcError, type ShoalNode, stream } from '../../../../src/index.js'
-import { openStream } from '../../../../src/rpc/streams/user-streams.js'
-import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.js'
+import { defineService, method, RpcError, type ShoalNode, stream } from '../../../../src/index.ts'
+import { openStream } from '../../../../src/rpc/streams/user-streams.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
 type Chunks = AsyncIterable<string | Uint8Array>
 const upload = method<[chunks: Chunks], string>()

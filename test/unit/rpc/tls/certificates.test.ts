@@ -1,10 +1,10 @@
 /** Tests which realistic inputs `rpc.tls` accepts, how it explains a refusal, and which peers it trusts. */
 import { X509Certificate } from 'node:crypto'
 import { expect, it } from 'vitest'
-import { CertificateAuthority } from '../../../../harness/certificates.js'
-import { isShoalError } from '../../../../src/base/errors.js'
-import { CertificateSecurity } from '../../../../src/rpc/tls/certificate-security.js'
-import { Certificates, type RpcTlsOptions } from '../../../../src/rpc/tls/certificates.js'
+import { CertificateAuthority } from '../../../../harness/certificates.ts'
+import { isShoalError } from '../../../../src/base/errors.ts'
+import { CertificateSecurity } from '../../../../src/rpc/tls/certificate-security.ts'
+import { Certificates, type RpcTlsOptions } from '../../../../src/rpc/tls/certificates.ts'
 
 const HOUR_MS = 3_600_000
 const root = new CertificateAuthority('root')

@@ -1,8 +1,8 @@
 /** Tests when a node warns about the expiry of the parts of `rpc.tls`, on a manual clock. */
 import { expect, it } from 'vitest'
-import type { Clock, Timer } from '../../../../src/base/clock.js'
-import type { TlsValidity } from '../../../../src/rpc/tls/certificates.js'
-import { ExpiryWatch } from '../../../../src/rpc/tls/expiry-watch.js'
+import type { Clock, Timer } from '../../../../src/base/clock.ts'
+import type { TlsValidity } from '../../../../src/rpc/tls/certificates.ts'
+import { ExpiryWatch } from '../../../../src/rpc/tls/expiry-watch.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

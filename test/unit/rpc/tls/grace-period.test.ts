@@ -3,9 +3,9 @@ import { X509Certificate } from 'node:crypto'
 import { PassThrough } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import { expect, it } from 'vitest'
-import { CertificateAuthority, type Identity } from '../../../../harness/certificates.js'
-import { type Clock, systemClock, type Timer } from '../../../../src/base/clock.js'
-import { CertificateSecurity } from '../../../../src/rpc/tls/certificate-security.js'
+import { CertificateAuthority, type Identity } from '../../../../harness/certificates.ts'
+import { type Clock, systemClock, type Timer } from '../../../../src/base/clock.ts'
+import { CertificateSecurity } from '../../../../src/rpc/tls/certificate-security.ts'
 
 const root = new CertificateAuthority('root')
 const own = { ...root.issue(), ca: root.ca, verifyName: false }

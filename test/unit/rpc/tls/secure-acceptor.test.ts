@@ -3,11 +3,11 @@ import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { expect, it, onTestFinished } from 'vitest'
-import { CertificateAuthority } from '../../../../harness/certificates.js'
-import { LinkedList } from '../../../../src/base/linked-list.js'
-import { CertificateSecurity } from '../../../../src/rpc/tls/certificate-security.js'
-import { type PendingConnection, SecureAcceptor } from '../../../../src/rpc/tls/secure-acceptor.js'
-import { resolveRpcLimits } from '../../../../src/rpc/wire/limits.js'
+import { CertificateAuthority } from '../../../../harness/certificates.ts'
+import { LinkedList } from '../../../../src/base/linked-list.ts'
+import { CertificateSecurity } from '../../../../src/rpc/tls/certificate-security.ts'
+import { type PendingConnection, SecureAcceptor } from '../../../../src/rpc/tls/secure-acceptor.ts'
+import { resolveRpcLimits } from '../../../../src/rpc/wire/limits.ts'
 
 const root = new CertificateAuthority('root')
 const security = new CertificateSecurity({ ...root.issue(), ca: root.ca })

@@ -1,8 +1,8 @@
 /** Tests which URI of a certificate is its workload. */
 import { X509Certificate } from 'node:crypto'
 import { expect, it } from 'vitest'
-import { CertificateAuthority, type CertificateOptions } from '../../../../harness/certificates.js'
-import { workloadOf } from '../../../../src/rpc/tls/workload.js'
+import { CertificateAuthority, type CertificateOptions } from '../../../../harness/certificates.ts'
+import { workloadOf } from '../../../../src/rpc/tls/workload.ts'
 
 const ID = 'spiffe://shop.test/ops'
 const root = new CertificateAuthority('root')

@@ -1,9 +1,9 @@
 /** Buffers and URLs keep their type. */
 import { expect, it } from 'vitest'
-import { RpcError } from '../../../../src/base/errors.js'
-import { MsgpackCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.js'
-import { SessionPair } from '../../../support/rpc/session-pair.js'
+import { RpcError } from '../../../../src/base/errors.ts'
+import { MsgpackCodec, PayloadError, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import type { ReceivedItems } from '../../../../src/rpc/streams/received-items.ts'
+import { SessionPair } from '../../../support/rpc/session-pair.ts'
 
 const LENGTHS = [3, 16, 300, 200_000]
 

@@ -1,10 +1,10 @@
 /** Bundled strings and records are sent only to peers that accept them. */
 import { afterEach, expect, it, vi } from 'vitest'
-import { isBundled } from '../../../../src/rpc/codec/bundle.js'
-import { type CodecChoice, PlainCodec } from '../../../../src/rpc/codec/codec.js'
-import { PREAMBLE_BYTES } from '../../../../src/rpc/wire/frame.js'
-import { createTestNetwork } from '../../../../src/testing/index.js'
-import { SessionPair } from '../../../support/rpc/session-pair.js'
+import { isBundled } from '../../../../src/rpc/codec/bundle.ts'
+import { type CodecChoice, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
+import { PREAMBLE_BYTES } from '../../../../src/rpc/wire/frame.ts'
+import { createTestNetwork } from '../../../../src/testing/index.ts'
+import { SessionPair } from '../../../support/rpc/session-pair.ts'
 
 const TEXT = 'Съешь же ещё этих мягких французских булок. '.repeat(5)
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { concatBytes } from '../../../../src/base/bytes.js'
-import { FrameKind, FrameReader } from '../../../../src/rpc/wire/frame.js'
-import { FRAME_BYTES_MAX, HELLO_BYTES_MAX } from '../../../../src/rpc/wire/limits.js'
-import { ByteBudget } from '../../../../src/rpc/wire/memory.js'
-import { rawFrame } from '../../../support/rpc/session-pair.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
+import { FrameKind, FrameReader } from '../../../../src/rpc/wire/frame.ts'
+import { FRAME_BYTES_MAX, HELLO_BYTES_MAX } from '../../../../src/rpc/wire/limits.ts'
+import { ByteBudget } from '../../../../src/rpc/wire/memory.ts'
+import { rawFrame } from '../../../support/rpc/session-pair.ts'
 
 interface Seen {
   readonly kind: number

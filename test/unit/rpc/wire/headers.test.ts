@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { headersFit, mergeHeaders, traceparentOf } from '../../../../src/rpc/wire/headers.js'
+import { headersFit, mergeHeaders, traceparentOf } from '../../../../src/rpc/wire/headers.ts'
 
 const filled = (count: number, value = 'x'): Record<string, string> =>
   Object.fromEntries(Array.from({ length: count }, (_, i) => [`h${i}`, value]))

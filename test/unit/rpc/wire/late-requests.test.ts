@@ -1,12 +1,12 @@
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { describe, expect, it } from 'vitest'
-import { concatBytes } from '../../../../src/base/bytes.js'
-import { type Clock, systemClock } from '../../../../src/base/clock.js'
-import { type LinkHandler, readTlsRecords } from '../../../../src/rpc/channel/socket.js'
-import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.js'
-import { voidCancelled } from '../../../../src/rpc/wire/late-requests.js'
-import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.js'
+import { concatBytes } from '../../../../src/base/bytes.ts'
+import { type Clock, systemClock } from '../../../../src/base/clock.ts'
+import { type LinkHandler, readTlsRecords } from '../../../../src/rpc/channel/socket.ts'
+import { FrameKind, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
+import { voidCancelled } from '../../../../src/rpc/wire/late-requests.ts'
+import { rawFrame, SessionPair } from '../../../support/rpc/session-pair.ts'
 
 /** Returns the bytes of three requests and a cancel for the second one, and the length of the first request. */
 function asked(pair: SessionPair): { readonly bytes: Uint8Array; readonly firstBytes: number } {

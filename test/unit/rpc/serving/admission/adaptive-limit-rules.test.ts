@@ -1,6 +1,6 @@
 /** Each rule of the adaptive limit, with a scripted series of finished calls. */
 import { expect, it } from 'vitest'
-import { AdaptiveLimit, type Ending } from '../../../../../src/rpc/serving/admission/adaptive-limit.js'
+import { AdaptiveLimit, type Ending } from '../../../../../src/rpc/serving/admission/adaptive-limit.ts'
 
 const NO_LIMIT = Number.POSITIVE_INFINITY
 

@@ -1,9 +1,9 @@
 /** The adaptive limit against models of services with random latency, over many seeds. Refused calls are not retried. */
 import { expect, it } from 'vitest'
-import { type Random, seededRandom } from '../../../../../src/base/random.js'
-import { AdaptiveLimit } from '../../../../../src/rpc/serving/admission/adaptive-limit.js'
-import { EventQueue } from '../../../../../src/testing/event-queue.js'
-import { itInFullSuite } from '../../../../support/suite-size.js'
+import { type Random, seededRandom } from '../../../../../src/base/random.ts'
+import { AdaptiveLimit } from '../../../../../src/rpc/serving/admission/adaptive-limit.ts'
+import { EventQueue } from '../../../../../src/testing/event-queue.ts'
+import { itInFullSuite } from '../../../../support/suite-size.ts'
 
 const TIMEOUT_MS = 1_500
 

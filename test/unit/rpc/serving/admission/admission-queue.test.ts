@@ -1,12 +1,12 @@
 /** The queue for the event loop, on a connection whose own turn never comes. */
 
 import { expect, it, vi } from 'vitest'
-import { systemClock } from '../../../../../src/base/clock.js'
-import { Deadlines } from '../../../../../src/base/deadlines.js'
-import { UNLIMITED_SHARE } from '../../../../../src/rpc/channel/fair-share.js'
-import { IncomingCall } from '../../../../../src/rpc/serving/incoming-call.js'
-import { Services } from '../../../../../src/rpc/serving/services.js'
-import { newBudget } from '../../../../support/budgets.js'
+import { systemClock } from '../../../../../src/base/clock.ts'
+import { Deadlines } from '../../../../../src/base/deadlines.ts'
+import { UNLIMITED_SHARE } from '../../../../../src/rpc/channel/fair-share.ts'
+import { IncomingCall } from '../../../../../src/rpc/serving/incoming-call.ts'
+import { Services } from '../../../../../src/rpc/serving/services.ts'
+import { newBudget } from '../../../../support/budgets.ts'
 
 it('starts two queued calls for each new call, in order, once the event loop has caught up', () => {
   const now = (): number => 0

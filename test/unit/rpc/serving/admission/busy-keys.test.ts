@@ -1,9 +1,9 @@
 /** How a method counts the affinity keys of its running calls. `test/sim/workloads` tests the effect on shedding. */
 import { expect, it } from 'vitest'
-import { currentCall } from '../../../../../src/index.js'
-import { BusyKeys } from '../../../../../src/rpc/serving/admission/busy-keys.js'
-import type { IncomingCall } from '../../../../../src/rpc/serving/incoming-call.js'
-import { createTestNetwork } from '../../../../../src/testing/index.js'
+import { currentCall } from '../../../../../src/index.ts'
+import { BusyKeys } from '../../../../../src/rpc/serving/admission/busy-keys.ts'
+import type { IncomingCall } from '../../../../../src/rpc/serving/incoming-call.ts'
+import { createTestNetwork } from '../../../../../src/testing/index.ts'
 
 it('a flood of new keys is quiet only until the average falls below four calls per key', () => {
   const keys = new BusyKeys()

@@ -5,7 +5,7 @@ import {
   exceedsLimit,
   Load,
   MethodSlotsTable,
-} from '../../../../../src/rpc/serving/admission/capacity.js'
+} from '../../../../../src/rpc/serving/admission/capacity.ts'
 
 it('a connection that has called thousands of services stays registered as a caller of only a few', () => {
   const caller = new CallerSlots()

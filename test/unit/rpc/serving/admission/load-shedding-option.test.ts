@@ -1,8 +1,8 @@
 /** The option `loadShedding` of one service and of one method. In virtual time. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { defineService, method, type ProvideOptions } from '../../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.js'
-import { pool, sendLoad, shareOf } from '../../../../support/rpc/overload-scene.js'
+import { defineService, method, type ProvideOptions } from '../../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.ts'
+import { pool, sendLoad, shareOf } from '../../../../support/rpc/overload-scene.ts'
 
 let net: TestNetwork
 beforeEach(() => {

@@ -1,7 +1,7 @@
 /** The cluster of the load shedding tests: the provider `shop` and its `callers`, the first of which is `web`. */
-import type { NodeOptions, ShoalNode } from '../../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.js'
-import { type OpenLoad, pool, sendLoad } from '../../../../support/rpc/overload-scene.js'
+import type { NodeOptions, ShoalNode } from '../../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.ts'
+import { type OpenLoad, pool, sendLoad } from '../../../../support/rpc/overload-scene.ts'
 
 export let net: TestNetwork
 export let shop: ShoalNode

@@ -1,9 +1,9 @@
 /** The longer load shedding scenarios, in virtual time. `load-shedding.test.ts` has the small cases. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../../../src/base/random.js'
-import type { ShoalNode } from '../../../../../src/index.js'
-import { goodput, pool, sendLoad, shareOf } from '../../../../support/rpc/overload-scene.js'
-import { callers, net, provide, run, send, shedCount, shop, smallPool, start, web } from './load-shedding-scene.js'
+import { seededRandom } from '../../../../../src/base/random.ts'
+import type { ShoalNode } from '../../../../../src/index.ts'
+import { goodput, pool, sendLoad, shareOf } from '../../../../support/rpc/overload-scene.ts'
+import { callers, net, provide, run, send, shedCount, shop, smallPool, start, web } from './load-shedding-scene.ts'
 
 afterEach(() => net.close())
 

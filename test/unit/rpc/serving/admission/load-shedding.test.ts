@@ -1,9 +1,9 @@
 /** Adaptive load shedding for handlers that queue for a resource, and limits of single methods. In virtual time. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { defineService, method } from '../../../../../src/index.js'
-import { rejection } from '../../../../support/nodes/test-nodes.js'
-import { goodput, sendLoad, shareOf } from '../../../../support/rpc/overload-scene.js'
-import { callers, net, provide, run, send, shedCount, shop, smallPool, start, web } from './load-shedding-scene.js'
+import { defineService, method } from '../../../../../src/index.ts'
+import { rejection } from '../../../../support/nodes/test-nodes.ts'
+import { goodput, sendLoad, shareOf } from '../../../../support/rpc/overload-scene.ts'
+import { callers, net, provide, run, send, shedCount, shop, smallPool, start, web } from './load-shedding-scene.ts'
 
 afterEach(() => net.close())
 

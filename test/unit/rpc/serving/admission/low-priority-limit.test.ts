@@ -1,9 +1,9 @@
 /** Low-priority batches that start at once, in virtual time. `npm run sim -- shedding --batches` runs many more. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { createTestNetwork, type TestNetworkOptions } from '../../../../../src/testing/index.js'
-import type { Batch, BatchWorkload } from '../../../../sim/workloads/workload-batch-plan.js'
-import { countFailed } from '../../../../sim/workloads/workload-batch-report.js'
-import { runBatchWorkload } from '../../../../sim/workloads/workload-batch-run.js'
+import { createTestNetwork, type TestNetworkOptions } from '../../../../../src/testing/index.ts'
+import type { Batch, BatchWorkload } from '../../../../sim/workloads/workload-batch-plan.ts'
+import { countFailed } from '../../../../sim/workloads/workload-batch-report.ts'
+import { runBatchWorkload } from '../../../../sim/workloads/workload-batch-run.ts'
 
 /** By default, normal calls use half of a pool, and the batch needs the other half for 8 s. */
 function run(batch: Partial<Batch>, workload: Partial<BatchWorkload> = {}) {

@@ -1,9 +1,9 @@
 /** Calls with low priority at a fixed `maxInFlight` limit, in virtual time. */
 import { afterEach, expect, it } from 'vitest'
-import { seededRandom } from '../../../../../src/base/random.js'
-import type { ShoalNode } from '../../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.js'
-import { sendLoad, shareOf } from '../../../../support/rpc/overload-scene.js'
+import { seededRandom } from '../../../../../src/base/random.ts'
+import type { ShoalNode } from '../../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.ts'
+import { sendLoad, shareOf } from '../../../../support/rpc/overload-scene.ts'
 
 let net: TestNetwork
 afterEach(() => net.close())

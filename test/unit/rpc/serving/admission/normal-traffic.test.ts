@@ -1,6 +1,6 @@
 /** The backlog of a method's normal calls, which tells the limit for low-priority calls whether they are delayed. */
 import { describe, expect, it } from 'vitest'
-import { Backlog } from '../../../../../src/rpc/serving/admission/normal-traffic.js'
+import { Backlog } from '../../../../../src/rpc/serving/admission/normal-traffic.ts'
 
 const NO_BATCH = Number.NEGATIVE_INFINITY
 

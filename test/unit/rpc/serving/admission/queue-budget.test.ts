@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { QueueBudget } from '../../../../../src/rpc/serving/admission/queue-budget.js'
+import { QueueBudget } from '../../../../../src/rpc/serving/admission/queue-budget.ts'
 
 it('returns to the normal budget although the short budget keeps shedding calls', () => {
   const budget = new QueueBudget()

@@ -1,8 +1,8 @@
 /** Lasting overloads and calls with low priority, in virtual time. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../../../src/base/random.js'
-import type { CallCbOptions, ShoalNode } from '../../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.js'
+import { seededRandom } from '../../../../../src/base/random.ts'
+import type { CallCbOptions, ShoalNode } from '../../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.ts'
 import {
   type CallResult,
   goodput,
@@ -10,7 +10,7 @@ import {
   pool,
   sendLoad,
   shareOf,
-} from '../../../../support/rpc/overload-scene.js'
+} from '../../../../support/rpc/overload-scene.ts'
 
 const LOW = { priority: 'low' } as const
 let net: TestNetwork

@@ -1,7 +1,7 @@
 /** Bursts for a service with few concurrency slots: which calls are answered, and how early the others are rejected. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { isRpcError, type OutgoingMiddleware, type ShoalNode } from '../../../../../src/index.js'
-import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.js'
+import { isRpcError, type OutgoingMiddleware, type ShoalNode } from '../../../../../src/index.ts'
+import { createTestNetwork, type TestNetwork } from '../../../../../src/testing/index.ts'
 
 const TIMEOUT = 4_000
 const SLOTS = 2
