@@ -21,11 +21,7 @@ const IS_RELEASE = process.env['npm_lifecycle_event'] === 'test:release' || proc
 
 /** Defines a group of files. The groups run one after the other, so that none of them disturbs another. */
 function group(groupOrder: number, test: TestProjectInlineConfiguration['test'] = {}): TestProjectInlineConfiguration {
-  const exclude = [
-    ...(test.exclude ?? []),
-    ...(IS_RELEASE ? [] : [...RELEASE_ONLY, ...FIXED_SIZE]),
-    '**/node_modules/**',
-  ]
+  const exclude = [...(test.exclude ?? []), ...(IS_RELEASE ? [] : [RELEASE_ONLY, ...FIXED_SIZE]), '**/node_modules/**']
   return { extends: true, test: { ...test, exclude, sequence: { groupOrder } } }
 }
 
@@ -38,21 +34,21 @@ const config: ViteUserConfig = defineConfig({
       group(1, {
         name: 'real-time',
         include: REAL_TIME,
-        exclude: [FULL_ONLY, ...SMOKE, ...ISOLATED],
+        exclude: [FULL_ONLY, SMOKE, ISOLATED],
         isolate: false,
         maxWorkers: 3,
       }),
       // The optimizing compilers would change the stack usage of code at a moment that depends on the machine's load.
-      group(2, { name: 'isolated', include: ISOLATED, maxWorkers: 3, execArgv: ['--no-opt', '--no-maglev'] }),
+      group(2, { name: 'isolated', include: [ISOLATED], maxWorkers: 3, execArgv: ['--no-opt', '--no-maglev'] }),
       group(3, { name: 'virtual-time', include: LONG_VIRTUAL_TIME, isolate: false, maxWorkers: 2 }),
-      group(4, { name: 'waiting', include: MOSTLY_WAITING, maxWorkers: 7 }),
+      group(4, { name: 'waiting', include: [MOSTLY_WAITING], maxWorkers: 7 }),
       group(5, {
         name: 'clusters',
         include: [FULL_ONLY],
-        exclude: [...LONG_VIRTUAL_TIME, ...MOSTLY_WAITING, ...ALONE],
+        exclude: [...LONG_VIRTUAL_TIME, MOSTLY_WAITING, ALONE],
         maxWorkers: 3,
       }),
-      group(6, { name: 'alone', include: ALONE, maxWorkers: 1 }),
+      group(6, { name: 'alone', include: [ALONE], maxWorkers: 1 }),
     ],
     env: { FULL_SUITE: '1', RELEASE_SUITE: IS_RELEASE ? '1' : '0' },
     sequence: { sequencer: FileOrder },

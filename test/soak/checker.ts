@@ -19,7 +19,7 @@ export const MIB: number = 2 ** 20
 export const HEAP_GROWTH_MAX: number = 2 * MIB
 /**
  * The limit for private memory in a run of at least `LONG_MINUTES`, as a fraction. It catches native leaks, and leaves
- * room for the free memory that V8 and malloc keep. `test/process/memory/heap-leaks.full.test.ts` finds small heap leaks.
+ * room for the free memory that V8 and malloc keep. `test/process/memory/heap-leaks.release.full.test.ts` finds small heap leaks.
  */
 const PRIVATE_GROWTH_MAX = 0.1
 /** In a shorter run, the heap still grows because V8 is compiling code. */

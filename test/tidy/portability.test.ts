@@ -52,7 +52,7 @@ function filesOf(pattern: string, files: readonly string[]): string[] {
 function portableFiles(): Set<string> {
   const all = new Set(['bench', 'examples', 'harness', 'test'].flatMap((folder) => projectFiles(folder, '.ts')))
   const fullOnly = new Set(filesOf(FULL_ONLY, [...all]))
-  const entries = [...FAST, 'bench/*.ts', 'examples/{auction,demo}/*.ts'].flatMap((pattern) =>
+  const entries = [...FAST, 'bench/*.ts', 'bench/workers/*.ts', 'examples/{auction,demo}/*.ts'].flatMap((pattern) =>
     filesOf(pattern, [...all]),
   )
   const files = new Set(entries.filter((path) => !fullOnly.has(path) && path !== THIS_FILE))

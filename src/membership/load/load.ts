@@ -12,7 +12,7 @@
  *
  * Either signal throttles gossip (`pace`). In a mass start of shoal nodes only, the mode becomes `bulk`: updates about
  * starting members are not relayed, and every node fetches the state instead (`bulk-sync.ts`). `redirect.ts` protects
- * the seed that they all join. `test/sim/load-control/mass-start.test.ts` measures the convergence time and the
+ * the seed that they all join. `test/sim/load-control/mass-start.release.test.ts` measures the convergence time and the
  * packets at several processor speeds.
  */
 import { TokenBucket } from '../../base/token-bucket.ts'

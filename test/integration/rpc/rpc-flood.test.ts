@@ -1,4 +1,4 @@
-/** Floods a node while it serves a well-behaved caller. `rpc-flood.full.test.ts` runs a larger flood. */
+/** Floods a node while it serves a well-behaved caller. `rpc-flood.release.full.test.ts` runs a larger flood. */
 
 import { it } from 'vitest'
 import { expectHonestServed } from '../../support/rpc/rpc-flood.ts'

@@ -1,4 +1,4 @@
-/** Checks for leaks after thousands of calls. `rpc-counts.full.test.ts` makes millions of calls. */
+/** Checks for leaks after thousands of calls. `rpc-counts.release.full.test.ts` makes millions of calls. */
 import { it } from 'vitest'
 import { expectNothingLeft } from '../../support/rpc/rpc-counts.ts'
 

@@ -1,4 +1,4 @@
-/** What `crashing-alarm.full.test.ts` and its server program share. */
+/** What `crashing-alarm.waiting.full.test.ts` and its server program share. */
 import { type Contract, defineService, type Method, method } from '../../../src/index.ts'
 
 export const CRASHING_KEY = 'huge-shop'

@@ -3,7 +3,7 @@
  * bundles this file and runs it. The exit code is 1 if a seed failed.
  *
  * With packet loss and stalls, a live node can be declared dead if it is already suspected when a verdict arrives just
- * after a partition. `known-weaknesses.full.test.ts` reproduces that.
+ * after a partition. `known-weaknesses.release.full.test.ts` reproduces that.
  */
 import { parseArgs } from 'node:util'
 import { isDisturbed, planZoneLoss, type ZoneLossPlan } from './zone-loss-plan.ts'

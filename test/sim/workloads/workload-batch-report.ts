@@ -4,7 +4,7 @@
  * capacity allows. On an idle service, no call may fail unless a batch has a cycle. The other groups are only
  * reported.
  *
- * Load shedding has known weak workloads, which `known-weaknesses.full.test.ts` reproduces. Normal calls can fail if
+ * Load shedding has known weak workloads, which `known-weaknesses.release.full.test.ts` reproduces. Normal calls can fail if
  * they are rare, if a batch is slow, or if a batch calls back into its own service. They can also fail beside a
  * quick batch. A batch that does not use the pool can time out beside a long batch that does.
  */

@@ -6,7 +6,7 @@ import { ISOLATED } from './suites.ts'
 const config: ViteUserConfig = mergeConfig(fast, {
   test: {
     include: ['test/integration/**/*.test.ts'],
-    exclude: [...ISOLATED, 'bench/**', 'test/{docs,process,tidy}/**'],
+    exclude: [ISOLATED, 'bench/**', 'test/{docs,process,tidy}/**'],
     testTimeout: 600_000,
     coverage: {
       enabled: true,

@@ -1,6 +1,6 @@
 /**
  * Tests the service map with handwritten traffic.
- * `test/sim/diagnostics/service-map.test.ts` tests the verdicts on real nodes.
+ * `test/sim/diagnostics/service-map.release.test.ts` tests the verdicts on real nodes.
  */
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,4 @@
-/** Calls within one process. `integration/rpc/rpc-executed.test.ts` covers the behaviour they share with remote calls. */
+/** Calls within one process. `integration/rpc/rpc-executed.smoke.test.ts` covers the behaviour they share with remote calls. */
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { CallRequest } from '../../../../src/rpc/api/call-request.ts'

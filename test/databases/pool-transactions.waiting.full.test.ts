@@ -1,4 +1,4 @@
-/** The most important cases of `pool-failures.full.test.ts`, which is too slow for every run of the full suite. */
+/** The most important cases of `pool-failures.waiting.release.full.test.ts`, which is too slow for every run of the full suite. */
 import { beforeEach, it } from 'vitest'
 import { INITDB_MISSING } from '../support/docs/postgres-server.ts'
 import { expectToSurvive } from './pool-scenario.ts'

@@ -41,7 +41,7 @@ describe.each(cases([5], [3, 10]))('%i nodes', (nodes) => {
   it('every node immediately sees that a member has left', () => expectInvariants('leave', nodes))
 })
 
-// `sweep.full.test.ts` runs this scenario with 100 nodes.
+// `sweep.release.full.test.ts` runs this scenario with 100 nodes.
 itInFullSuite('two halves of 30 nodes converge within 10 s after a partition of five minutes', () =>
   expectInvariants('split', 30, 1),
 )
