@@ -21,4 +21,14 @@ export class BoundedMap<K, V> extends Map<K, V> {
     this.#onEvict?.(oldestValue)
     return this
   }
+
+  /** The built-in method does not call `set`, so it would ignore the bound. */
+  override getOrInsertComputed(key: K, compute: (key: K) => V): V {
+    if (!this.has(key)) this.set(key, compute(key))
+    return this.get(key) as V
+  }
+
+  override getOrInsert(key: K, value: V): V {
+    return this.getOrInsertComputed(key, () => value)
+  }
 }

@@ -5,7 +5,6 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { formatHostPort, type HostPort } from '../base/address.ts'
-import { builtinModule } from '../base/platform.ts'
 import { bindFirstFree, type HostPortRange } from '../base/port-range.ts'
 import { PROMETHEUS_CONTENT_TYPE } from '../metrics/prometheus-text.ts'
 import type { NodeHealth } from './health.ts'
@@ -39,7 +38,7 @@ export class HealthEndpoint {
   }
 
   static #listen(address: HostPort): Promise<HealthEndpoint> {
-    const { createServer } = builtinModule('node:http')
+    const { createServer } = process.getBuiltinModule('node:http')
     return new Promise((resolve, reject) => {
       const server = createServer({
         maxHeaderSize: HEADER_BYTES_MAX,

@@ -46,9 +46,6 @@ const GLOBALS = new Map<string, Capability>([
   ['console', 'log'],
 ])
 
-/** The exports of `src/base/platform.ts` that load built-in modules. */
-const MODULE_LOADERS = new Set(['builtinModule', 'runtimeRequire'])
-
 export function parse(path: string, text: string): Source {
   const tree = ts.createSourceFile(path, text, ts.ScriptTarget.ES2023, true)
   const imports: Import[] = []
@@ -67,7 +64,6 @@ export function parse(path: string, text: string): Source {
       if (file === undefined) use(packages, node, specifier, capabilityOf(specifier, node))
     }
     if (ts.isTypeNode(node)) return
-    if (ts.isImportSpecifier(node) && MODULE_LOADERS.has(node.name.text)) use(packages, node, node.name.text, 'node')
     if (isDeclaration(node)) declared.add(node.name.text)
     const code = ts.isIdentifier(node) && isKey(node) ? '' : node.getText(tree)
     if (GLOBALS.has(code)) use(globals, node, code, GLOBALS.get(code))

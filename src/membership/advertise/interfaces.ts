@@ -7,7 +7,6 @@ import { networkInterfaces } from 'node:os'
 import { canonicalHost, ipToBytes } from '../../base/address.ts'
 import { invalidOption, tryOrUndefined } from '../../base/errors.ts'
 import { splitBy } from '../../base/group-by.ts'
-import { builtinModule } from '../../base/platform.ts'
 import { resolveAllowList } from '../net/allow-list.ts'
 import { routeSourceAddress } from '../net/udp-transport.ts'
 
@@ -155,7 +154,8 @@ export function bindHostForInterface(name: string): string | undefined {
 
 /** Node.js does not report the flags of an address. Returns an empty list unless Linux shows them. */
 function transientIPv6Addresses(): readonly string[] {
-  const table = tryOrUndefined(() => builtinModule('node:fs').readFileSync(IPV6_ADDRESS_TABLE, 'latin1')) ?? ''
+  const table =
+    tryOrUndefined(() => process.getBuiltinModule('node:fs').readFileSync(IPV6_ADDRESS_TABLE, 'latin1')) ?? ''
   return [...table.matchAll(/^(\w{32}) \w+ \w+ \w+ (\w+)/gm)]
     .filter(([, , flags = '']) => (Number.parseInt(flags, 16) & TRANSIENT_FLAGS) !== 0)
     .map(([, digits = '']) => canonicalHost(digits.replace(/.{4}(?!$)/g, '$&:')))

@@ -3,7 +3,6 @@
  * from the system's randomness, even if a node has a seeded `random`.
  */
 
-import { builtinModule } from '../../base/platform.ts'
 import { ENCRYPTION_OVERHEAD_BYTES } from '../wire/encryption.ts'
 import type { Keyring } from './keyring.ts'
 
@@ -31,7 +30,7 @@ interface EncryptRequest {
 export class GossipCipher {
   readonly #keyring: Keyring
   /** Loaded only here, because nodes without keys do not need it. */
-  readonly #crypto = builtinModule('node:crypto')
+  readonly #crypto = process.getBuiltinModule('node:crypto')
 
   constructor(keyring: Keyring) {
     this.#keyring = keyring

@@ -4,7 +4,6 @@ import { isIPv6 } from 'node:net'
 import type { PeerCertificate } from 'node:tls'
 import type { HostPort } from '../../base/address.ts'
 import { type Clock, timerSetter } from '../../base/clock.ts'
-import { builtinModule } from '../../base/platform.ts'
 import { waitUnlessAborted } from '../../base/promises.ts'
 import { toTrustAnchor } from '../../base/trust-anchor.ts'
 
@@ -96,7 +95,7 @@ async function request(access: ApiAccess, path: string, signal: AbortSignal, clo
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     // Without an agent, the connection closes after the reply, and no global proxy setting applies to it.
     const options = { ...server, ...verification, path, headers, signal, agent: false }
-    builtinModule('node:https').get(options, resolve).on('error', reject)
+    process.getBuiltinModule('node:https').get(options, resolve).on('error', reject)
   })
   const chunks: Buffer[] = []
   let bytes = 0
@@ -118,7 +117,7 @@ function parseRetryAfter(value: string | undefined, wallMs: number): number | un
 }
 
 function toTrustAnchors(bundle: string): string {
-  const { X509Certificate } = builtinModule('node:crypto')
+  const { X509Certificate } = process.getBuiltinModule('node:crypto')
   return bundle.replace(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g, (pem) => {
     try {
       return toTrustAnchor(new X509Certificate(pem), pem)
@@ -134,9 +133,9 @@ function toTrustAnchors(bundle: string): string {
  */
 function ipv6IdentityCheck(address: string): (host: string, certificate: PeerCertificate) => Error | undefined {
   return (_, certificate) => {
-    const mismatch = builtinModule('node:tls').checkServerIdentity(address, certificate)
+    const mismatch = process.getBuiltinModule('node:tls').checkServerIdentity(address, certificate)
     if (mismatch === undefined) return undefined
-    const { X509Certificate } = builtinModule('node:crypto')
+    const { X509Certificate } = process.getBuiltinModule('node:crypto')
     try {
       return new X509Certificate(certificate.raw).checkIP(address) === undefined ? mismatch : undefined
     } catch {

@@ -7,7 +7,6 @@ import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { formatHostPort } from '../../base/address.ts'
 import { messageOf } from '../../base/names.ts'
-import { builtinModule } from '../../base/platform.ts'
 import type { ApiAccess, ApiGet, ApiResponse } from './kubernetes-client.ts'
 import type { PodQuery } from './kubernetes-seed.ts'
 
@@ -81,7 +80,7 @@ async function readAccess({ namespace, serviceAccountPath }: PodQuery): Promise<
   const read = async (name: string): Promise<string> => {
     const path = join(serviceAccountPath, name)
     try {
-      return (await builtinModule('node:fs/promises').readFile(path, 'utf8')).trim()
+      return (await process.getBuiltinModule('node:fs/promises').readFile(path, 'utf8')).trim()
     } catch (error) {
       const fix = 'set automountServiceAccountToken: true for the pod, and let the user of the process read the file'
       throw new Error(`cannot read ${path} (${(error as NodeJS.ErrnoException).code}): ${fix}`)

@@ -1,6 +1,5 @@
 /** Resolves host names and SRV records for seeds. */
 import dns from 'node:dns'
-import { builtinModule } from '../../base/platform.ts'
 
 /** A target of an SRV record. */
 export interface SrvTarget {
@@ -34,7 +33,7 @@ async function lookup(host: string): Promise<readonly string[]> {
 }
 
 async function lookupSrv(name: string): Promise<readonly SrvTarget[]> {
-  const { readFile } = builtinModule('node:fs/promises')
+  const { readFile } = process.getBuiltinModule('node:fs/promises')
   const names = searchedNames(name, await readFile('/etc/resolv.conf', 'utf8').catch(() => ''))
   let failure: unknown
   for (const each of names) {

@@ -5,7 +5,6 @@
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { builtinModule } from '../../base/platform.ts'
 import { MsgpackReader, structSchema } from '../wire/msgpack-reader.ts'
 import { U32_MAX } from '../wire/records.ts'
 
@@ -29,7 +28,7 @@ export class SerfRelay {
    */
   classify(bytes: Uint8Array): { readonly key: string } | 'seen' | 'foreign' {
     if (!isBroadcast(bytes)) return 'foreign'
-    const key = `${builtinModule('node:zlib').crc32(bytes)} ${bytes.length}`
+    const key = `${process.getBuiltinModule('node:zlib').crc32(bytes)} ${bytes.length}`
     if (this.#seen.has(key)) return 'seen'
     this.#seen.set(key, true)
     return { key }

@@ -1,5 +1,4 @@
 /** Verifies the checksum with which memberlist may start a packet. It is the CRC-32 (IEEE) of all bytes after it. */
-import { builtinModule } from '../../base/platform.ts'
 
 /** Type byte and checksum. */
 export const CRC_HEADER_BYTES = 5
@@ -7,5 +6,5 @@ export const CRC_HEADER_BYTES = 5
 /** Returns true if the checksum matches. The packet must have a complete CRC header. */
 export function isCrcValid(packet: Uint8Array): boolean {
   const sent = new DataView(packet.buffer, packet.byteOffset).getUint32(1)
-  return sent === builtinModule('node:zlib').crc32(packet.subarray(CRC_HEADER_BYTES))
+  return sent === process.getBuiltinModule('node:zlib').crc32(packet.subarray(CRC_HEADER_BYTES))
 }

@@ -3,7 +3,6 @@
  * fingerprint. A new key is sent wrapped (encrypted) with a key that the node already has. The connection is encrypted
  * too, but middleware can see and log the arguments of a call.
  */
-import { builtinModule } from '../../base/platform.ts'
 
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12
@@ -17,7 +16,7 @@ export function fingerprintOf(key: string): string {
 
 /** Encrypts `key` with the key `within`. The result is the nonce, the ciphertext and the authentication tag. */
 export function wrapKey(key: string, { within }: { readonly within: string }): Uint8Array {
-  const { createCipheriv, randomBytes } = builtinModule('node:crypto')
+  const { createCipheriv, randomBytes } = process.getBuiltinModule('node:crypto')
   const nonce = randomBytes(NONCE_BYTES)
   const cipher = createCipheriv(CIPHER, derive(within, 'wrap', 32), nonce)
   return Buffer.concat([nonce, cipher.update(key, 'base64'), cipher.final(), cipher.getAuthTag()])
@@ -25,7 +24,7 @@ export function wrapKey(key: string, { within }: { readonly within: string }): U
 
 /** Decrypts a wrapped key. Returns undefined unless it was wrapped with one of `keys`. */
 export function tryUnwrapKey(wrapped: Uint8Array, keys: readonly string[]): string | undefined {
-  const { createDecipheriv } = builtinModule('node:crypto')
+  const { createDecipheriv } = process.getBuiltinModule('node:crypto')
   for (const key of keys) {
     try {
       const nonce = wrapped.subarray(0, NONCE_BYTES)
@@ -41,6 +40,6 @@ export function tryUnwrapKey(wrapped: Uint8Array, keys: readonly string[]): stri
 }
 
 function derive(key: string, purpose: string, bytes: number): Buffer {
-  const { hkdfSync } = builtinModule('node:crypto')
+  const { hkdfSync } = process.getBuiltinModule('node:crypto')
   return Buffer.from(hkdfSync('sha256', Buffer.from(key, 'base64'), 'shoal keys 1', purpose, bytes))
 }

@@ -4,7 +4,7 @@
  */
 import { totalmem } from 'node:os'
 import { tryOrUndefined } from '../../base/errors.ts'
-import { builtinModule, runtimeName } from '../../base/platform.ts'
+import { runtimeName } from '../../base/platform.ts'
 import { version1Limits } from './cgroup-limit.ts'
 import { oldGenerationLimit } from './heap-limit.ts'
 
@@ -87,13 +87,13 @@ export function privateBytes(): number {
 }
 
 export function readSystemFile(path: string): string {
-  return tryOrUndefined(() => builtinModule('node:fs').readFileSync(path, 'utf8')) ?? ''
+  return tryOrUndefined(() => process.getBuiltinModule('node:fs').readFileSync(path, 'utf8')) ?? ''
 }
 
 /** Reads no file, so it is much cheaper than `memoryUsage`. It is 0 on Bun, whose heap has no limit. */
 export function oldGenerationBytes(measure: 'space_size' | 'space_used_size'): number {
   if (runtimeName() === 'Bun') return 0
-  const spaces = tryOrUndefined(() => builtinModule('node:v8').getHeapSpaceStatistics()) ?? []
+  const spaces = tryOrUndefined(() => process.getBuiltinModule('node:v8').getHeapSpaceStatistics()) ?? []
   const old = spaces.filter(({ space_name }) => !space_name.startsWith('new_'))
   return old.reduce((sum, space) => sum + space[measure], 0)
 }
@@ -102,10 +102,10 @@ function v8HeapUsage(): HeapUsage | undefined {
   // Bun does not run on V8. The heap limit that it reports is made up from the memory in use.
   if (runtimeName() === 'Bun') return undefined
   const heapLimitBytes = oldGenerationLimit({
-    heapLimitBytes: builtinModule('node:v8').getHeapStatistics().heap_size_limit,
+    heapLimitBytes: process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit,
     memoryBytes: reportedLimitBytes() ?? machineBytes(),
     options: [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' '),
-    workerYoungMib: builtinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb,
+    workerYoungMib: process.getBuiltinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb,
     v8Major: Number.parseInt(process.versions.v8, 10),
   })
   return { heapBytes: oldGenerationBytes('space_used_size'), heapLimitBytes }
@@ -127,7 +127,7 @@ export function loopUtilization(before: LoopTimes, now: LoopTimes): number {
  */
 export function descriptorUsage(): DescriptorUsage | undefined {
   try {
-    const { readdirSync, readFileSync, statSync } = builtinModule('node:fs')
+    const { readdirSync, readFileSync, statSync } = process.getBuiltinModule('node:fs')
     const limit = Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1])
     // Since Linux 6.2, the size of this directory is the number of open descriptors, which avoids listing them.
     const open = statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length

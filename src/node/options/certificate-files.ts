@@ -7,7 +7,6 @@ import type { Clock } from '../../base/clock.ts'
 import type { FaultReasons } from '../../base/fault-reasons.ts'
 import { createFault } from '../../base/faults.ts'
 import { messageOf } from '../../base/names.ts'
-import { builtinModule } from '../../base/platform.ts'
 import type { RpcTlsOptions } from '../../rpc/index.ts'
 import { type Environment, settingFrom } from './environment.ts'
 import { CRL_VARIABLE, TLS_VARIABLES } from './environment-tls.ts'
@@ -45,7 +44,7 @@ export function pollCertificates(
   /** Returns undefined for a pipe, because reading it again would block. */
   const read = (name: string): string | undefined => {
     const path = paths[name] ?? ''
-    const stats = builtinModule('node:fs').statSync(path, { throwIfNoEntry: false })
+    const stats = process.getBuiltinModule('node:fs').statSync(path, { throwIfNoEntry: false })
     return stats?.isFile() === false ? undefined : readSettingFile(name, path)
   }
   const attempt = (reason: FaultReasons['TLS_NOT_RENEWED'], outcome: string, step: () => void): void => {

@@ -6,7 +6,6 @@ import { invalidOption } from '../../base/errors.ts'
 import { describe, nameProblem } from '../../base/names.ts'
 import { OPERATOR_TOKEN_HEADER } from '../../base/operator-token.ts'
 import { fields, type Rule, type Rules } from '../../base/options.ts'
-import { builtinModule } from '../../base/platform.ts'
 import type { CallContext } from '../../rpc/index.ts'
 import type { Control } from '../diagnostics/control.ts'
 import type { NodeOptions, OperatorOptions } from './options.ts'
@@ -100,7 +99,7 @@ export function operatorGuard({ tokens = [], names = [] }: OperatorOptions): (ca
     const token = headers[OPERATOR_TOKEN_HEADER]
     if (token === undefined) return `only operators may change this node; ${remedy}`
     const digest = digestOf(token)
-    const { timingSafeEqual } = builtinModule('node:crypto')
+    const { timingSafeEqual } = process.getBuiltinModule('node:crypto')
     if (digests.some((each) => timingSafeEqual(each, digest))) return undefined
     return `the operator token was not accepted; ${remedy}`
   }
@@ -108,5 +107,5 @@ export function operatorGuard({ tokens = [], names = [] }: OperatorOptions): (ca
 
 /** Digests have equal lengths, so the time of a comparison reveals nothing about a token. */
 function digestOf(token: string): Buffer {
-  return builtinModule('node:crypto').createHash('sha256').update(token).digest()
+  return process.getBuiltinModule('node:crypto').createHash('sha256').update(token).digest()
 }

@@ -2,7 +2,6 @@
 import { isUtf8 } from 'node:buffer'
 import { dirname } from 'node:path'
 import { invalidOption } from '../../base/errors.ts'
-import { builtinModule } from '../../base/platform.ts'
 
 /** Reads UTF-8, with or without a byte order mark. The path may be a pipe. */
 export function readTextFile(path: string): string {
@@ -13,7 +12,7 @@ export function readTextFile(path: string): string {
 
 /** Reads a file or a pipe. */
 export function readBytes(path: string): Buffer {
-  const { readFileSync } = builtinModule('node:fs')
+  const { readFileSync } = process.getBuiltinModule('node:fs')
   try {
     return readFileSync(path)
   } catch (error) {
@@ -42,6 +41,6 @@ export function readSettingFile(variable: string, path: string): string {
 /** Whether a path may really be a key or PEM text, which must not appear in a message. */
 function mayBeSecret(path: string): boolean {
   const folder = dirname(path)
-  if (folder.length > 1 && builtinModule('node:fs').existsSync(folder)) return false
+  if (folder.length > 1 && process.getBuiltinModule('node:fs').existsSync(folder)) return false
   return /[0-9a-f]{32}/i.test(path) || (/[\w+/-]{22}/.test(path) && /[A-Z+=]/.test(path))
 }

@@ -2,7 +2,6 @@
  * Detects a development tool that restarts this process whenever a file is saved. Such a tool starts the new version
  * only after the old process has exited.
  */
-import { builtinModule } from '../../base/platform.ts'
 
 const PS_TIMEOUT_MS = 1_000
 
@@ -28,10 +27,10 @@ export function isTsxWatchCommand(commandLine: string): boolean {
 function parentCommandLine(): string {
   try {
     if (process.platform === 'linux') {
-      const { readFileSync } = builtinModule('node:fs')
+      const { readFileSync } = process.getBuiltinModule('node:fs')
       return readFileSync(`/proc/${process.ppid}/cmdline`, 'utf8').replaceAll('\0', ' ')
     }
-    const { execFileSync } = builtinModule('node:child_process')
+    const { execFileSync } = process.getBuiltinModule('node:child_process')
     const options = { encoding: 'utf8', timeout: PS_TIMEOUT_MS, stdio: 'pipe' } as const
     return execFileSync('ps', ['-ww', '-o', 'args=', '-p', String(process.ppid)], options)
   } catch {

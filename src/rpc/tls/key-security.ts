@@ -5,7 +5,7 @@
  */
 import type { ConnectionOptions, TLSSocket, TlsOptions } from 'node:tls'
 import { invalidOption } from '../../base/errors.ts'
-import { builtinModule, runtimeName } from '../../base/platform.ts'
+import { runtimeName } from '../../base/platform.ts'
 import { type ConnectionProof, NOTHING_PROVEN } from '../wire/hello.ts'
 import { type ChannelSecurity, TLS_VERSION } from './channel-security.ts'
 
@@ -90,7 +90,7 @@ export class KeySecurity implements ChannelSecurity {
 }
 
 function derive(key: Uint8Array, cluster: string): SharedKey {
-  const { hkdfSync } = builtinModule('node:crypto')
+  const { hkdfSync } = process.getBuiltinModule('node:crypto')
   const part = (what: string, bytes: number): Uint8Array =>
     new Uint8Array(hkdfSync('sha256', key, 'shoal rpc 1', `${what}\0${cluster}`, bytes))
   return { id: Buffer.from(part('id', ID_BYTES)).toString('hex'), secret: part('psk', SECRET_BYTES) }

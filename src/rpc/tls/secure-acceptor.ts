@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import type { Server, TLSSocket } from 'node:tls'
 import { formatHostPort } from '../../base/address.ts'
 import type { LinkedList, ListNode } from '../../base/linked-list.ts'
-import { builtinModule, runtimeName } from '../../base/platform.ts'
+import { runtimeName } from '../../base/platform.ts'
 import type { ConnectionProof, Refusal } from '../wire/hello.ts'
 import type { RpcLimits } from '../wire/limits.ts'
 import { type ChannelSecurity, calleeHandshakeFault } from './channel-security.ts'
@@ -55,7 +55,7 @@ export class SecureAcceptor {
 
   constructor(options: SecureAcceptorOptions) {
     this.#options = options
-    const { createServer } = builtinModule('node:tls')
+    const { createServer } = process.getBuiltinModule('node:tls')
     this.#server = createServer(options.security.serverOptions(), (socket) => this.#secured(socket))
     this.listener = runtimeName() === 'Bun' ? this.#server : undefined
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {

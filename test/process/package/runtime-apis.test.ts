@@ -27,7 +27,6 @@ it.for([
   'a node serves calls and reports its memory when the APIs that measure a process $state',
   async ({ replacement }) => {
     const source = `for (const [owner, name] of ${OPTIONAL_APIS}) Object.defineProperty(owner, name, { value: ${replacement} })
-process.getBuiltinModule = undefined
 require('shoal').createNode({ cluster: 'test', bind: '127.0.0.1:0', keys: [new Uint8Array(32)] }).then(async (node) => {
   await node.provide('math', { double: (n) => 2 * n })
   console.log(await node.callCb('math', 'double', [21], { forceRemote: true, timeout: 60000 }), node.inspect().memory.used)
