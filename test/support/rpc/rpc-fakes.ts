@@ -126,9 +126,12 @@ export async function rpcErrorOf(promise: Promise<unknown>): Promise<RpcError> {
 /** Creates a caller that uses the test's clock. */
 export function newCaller({
   now,
+  attempt: fake,
   ...parts
 }: Pick<CallsOptions, 'directory' | 'attempt'> & Partial<CallsOptions> & { readonly now: () => number }): Calls {
   const clock = { ...systemClock, monotonicMs: now }
+  const attempt: Attempt = (to, request, at, onFailed) =>
+    onFailed === undefined ? fake(to, request, at) : fake(to, request, at).catch(onFailed)
   return new Calls({
     memory: newBudget(),
     node: 'n1',
@@ -136,7 +139,8 @@ export function newCaller({
     random: Math.random,
     clock,
     serialize,
-    attemptLocally: parts.attempt,
+    attempt,
+    attemptLocally: attempt,
     monitor: new CallMonitor({ serve() {} }, now),
     ...parts,
   })

@@ -93,7 +93,7 @@ export class Peers implements AttemptOwner {
   }
 
   /** Calls one remote instance. Rejects at most one sweep (25 ms) after the deadline. */
-  readonly attempt: Attempt = (candidate, request, now = this.#clock.monotonicMs()) => {
+  readonly attempt: Attempt = (candidate, request, now = this.#clock.monotonicMs(), onFailed) => {
     const attempt = new RemoteAttempt(candidate, request, this)
     attempt.headers = this.addHeaders?.(request.headers) ?? request.headers
     const answer = new Promise((resolve, reject) => attempt.setResolvers(resolve, reject))
@@ -112,7 +112,7 @@ export class Peers implements AttemptOwner {
       }
       throw error
     }
-    return answer
+    return onFailed === undefined ? answer : answer.then(undefined, onFailed)
   }
 
   readonly runBatched = (work: () => void): void => this.#failureBatches.run(work)
