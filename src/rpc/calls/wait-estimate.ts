@@ -42,9 +42,7 @@ export class WaitEstimate {
 
   /** Returns the estimate for a method. Later answers update the returned object. */
   durationOf(method: string): MethodDuration {
-    const duration = this.#durations.get(method) ?? { ms: 0, samples: 0 }
-    this.#durations.set(method, duration)
-    return duration
+    return this.#durations.getOrInsert(method, { ms: 0, samples: 0 })
   }
 
   /**

@@ -35,13 +35,11 @@ export class CallerShares {
       others.wasRefused ||= smallest.wasRefused
       this.#callers.delete(name)
     }
-    const entry = { calls: 0, wasRefused: false }
-    this.#callers.set(caller, entry)
-    return entry
+    return this.#callers.getOrInsert(caller, { calls: 0, wasRefused: false })
   }
 
   list(): { caller: string; share: number; wasRefused: boolean }[] {
-    const total = [...this.#callers.values()].reduce((sum, { calls }) => sum + calls, 0)
+    const total = this.#callers.values().reduce((sum, { calls }) => sum + calls, 0)
     return Array.from(this.#callers, ([caller, { calls, wasRefused }]) => ({
       caller,
       share: calls / total,

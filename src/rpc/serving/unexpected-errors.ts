@@ -3,7 +3,6 @@
  * that repeats are not reported. Every function accepts any thrown value, even one whose getters throw.
  */
 
-import { isNativeError } from 'node:util/types'
 import type { UnexpectedError } from '../../base/error-places.ts'
 import { isShoalError, tryOrUndefined } from '../../base/errors.ts'
 import { failureText, tryText } from './handler-errors.ts'
@@ -67,7 +66,7 @@ export function codeOf(thrown: unknown): string {
  */
 export function looksLikeBug(thrown: unknown): boolean {
   const isBug = tryOrUndefined(() => {
-    if (!isNativeError(thrown) || thrown.cause !== undefined || !BUG_CLASSES.has(thrown.constructor.name)) return false
+    if (!Error.isError(thrown) || thrown.cause !== undefined || !BUG_CLASSES.has(thrown.constructor.name)) return false
     const { code } = thrown as { readonly code?: unknown }
     return code === undefined || String(code).startsWith('ERR_')
   })

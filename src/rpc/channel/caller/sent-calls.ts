@@ -140,11 +140,8 @@ export class SentOneWayCalls {
     this.unconfirmedId = call.id
     // A fragmented request is not remembered, because it would retain too much memory.
     if (call.isFragmented) return
-    if (this.unconfirmed.size * (CALL_BYTES + call.payloadBytes) > RECENT_BYTES_MAX) {
-      const name = nameOf(call.request)
-      if (!this.#standIns.has(name)) this.#standIns.set(name, call)
-      this.unconfirmed.set(call.id, this.#standIns.get(name))
-    }
+    if (this.unconfirmed.size * (CALL_BYTES + call.payloadBytes) > RECENT_BYTES_MAX)
+      this.unconfirmed.set(call.id, this.#standIns.getOrInsert(nameOf(call.request), call))
     this.#recent[call.id % RING_SIZE] = call
     this.#recentBytes += call.payloadBytes
     if (this.#recentBytes > RECENT_BYTES_MAX) this.#rotate(call.request.triedAt ?? this.#rotatedAt)
@@ -178,6 +175,6 @@ export class SentOneWayCalls {
     for (const id of this.unconfirmed.keys())
       if (lastAcceptedId === 0 || isLaterId(id, lastAcceptedId)) this.refuse(id, head)
     // An accepted call may have overtaken a fragmented one, whose refusal then arrives before the next pong.
-    if ([...this.unconfirmed.values()].every((call) => call?.isFragmented !== true)) this.confirm(this.unconfirmedId)
+    if (this.unconfirmed.values().every((call) => call?.isFragmented !== true)) this.confirm(this.unconfirmedId)
   }
 }

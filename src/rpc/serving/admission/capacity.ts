@@ -73,8 +73,7 @@ export class Load {
   /** The number of free slots that are reserved for queued calls which are about to start. */
   promised = 0
   #queued = 0
-  #idle: Promise<void> | undefined
-  #resolve: (() => void) | undefined
+  #idle: PromiseWithResolvers<void> | undefined
 
   add(caller?: SlotUser): void {
     this.count++
@@ -104,10 +103,8 @@ export class Load {
    */
   idle(): Promise<void> {
     if (this.isIdle()) return Promise.resolve()
-    this.#idle ??= new Promise((resolve) => {
-      this.#resolve = resolve
-    })
-    return this.#idle
+    this.#idle ??= Promise.withResolvers()
+    return this.#idle.promise
   }
 
   /** Whether no call is queued, and at most `apartFrom` calls are running. */
@@ -116,10 +113,9 @@ export class Load {
   }
 
   #resolveIfIdle(): void {
-    if (this.#resolve === undefined || !this.isIdle()) return
-    this.#resolve()
+    if (this.#idle === undefined || !this.isIdle()) return
+    this.#idle.resolve()
     this.#idle = undefined
-    this.#resolve = undefined
   }
 }
 

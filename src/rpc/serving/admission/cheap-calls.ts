@@ -24,8 +24,7 @@ export class CheapCalls {
 
   add(call: IncomingCall, service: CallableService): void {
     const key = service.methodLoads.of(call.method) ?? service
-    const method = this.#methods.get(key) ?? { calls: new LinkedList<IncomingCall>(), spentMs: 0 }
-    this.#methods.set(key, method)
+    const method = this.#methods.getOrInsertComputed(key, () => ({ calls: new LinkedList(), spentMs: 0 }))
     call.ticket.methodQueueEntry = { method, node: method.calls.add(call) }
     this.#size++
   }
