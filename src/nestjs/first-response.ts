@@ -5,7 +5,7 @@
  */
 import { ABANDONED } from '../base/errors.ts'
 import { LightSignal } from '../base/light-signal.ts'
-import { TIMER_MS_MAX } from '../base/options.ts'
+import { isUnlimited } from '../base/options.ts'
 import type { CallContext, NodeClock } from '../index.ts'
 
 /**
@@ -18,7 +18,7 @@ export async function untilFirstResponse(first: Promise<void>, call: CallContext
   const finished = new LightSignal()
   const handleAbort = (): void => {
     const remainingMs = call.remaining()
-    const mayFinish = signal.reason.cause === ABANDONED && remainingMs < TIMER_MS_MAX / 2
+    const mayFinish = signal.reason.cause === ABANDONED && !isUnlimited(remainingMs)
     end(mayFinish && clock.sleep(remainingMs, { signal: finished.asAbortSignal() }))
   }
   if (signal.aborted) handleAbort()

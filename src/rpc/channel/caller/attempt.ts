@@ -4,7 +4,7 @@
  */
 import { withoutStack } from '../../../base/error-values.ts'
 import { type CallErrorCode, type Executed, RpcError } from '../../../base/errors.ts'
-import { TIMER_MS_MAX } from '../../../base/options.ts'
+import { isUnlimited } from '../../../base/options.ts'
 import {
   asTransportFailure,
   asUnresponsive,
@@ -113,8 +113,7 @@ export class RemoteAttempt implements MeasuredCall {
    */
   isAwaited(): boolean {
     const { stream, timeoutMs = 0, parent } = this.request
-    // A stream that inherits its timeout from a call without a deadline has slightly less than the maximum.
-    return !stopsNestedCalls(parent) && !(stream === true && timeoutMs > TIMER_MS_MAX / 2)
+    return !stopsNestedCalls(parent) && !(stream === true && isUnlimited(timeoutMs))
   }
 
   /** Called when the call's signal is aborted or the calling handler is cancelled. */
