@@ -2,7 +2,7 @@
  * Lists the call measurements of the `peers` suite. They are grouped into parts. Each part has its own processes and
  * its own table, and `--only` selects parts.
  */
-import { DOCUMENT_KINDS } from '../peers/documents.mjs.mts'
+import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 
 export type CallPartName =
   'production' | 'container' | 'documents' | 'minimal' | 'large' | 'streams' | 'fan-out' | 'local'

@@ -1,6 +1,6 @@
 /** Lists what `regressions` measures, and how each measurement takes one turn with one build of shoal. */
 import type { LineProcess } from '../lib/line-process.ts'
-import { DOCUMENT_KINDS } from '../peers/documents.mjs.mts'
+import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 import { usedCpuUs } from '../scenarios/peer-calls.ts'
 import type { Build } from './build.ts'
 

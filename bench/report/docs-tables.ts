@@ -5,7 +5,7 @@
 import { FASTIFY_ROWS } from '../lib/gateway-rows.ts'
 import { CALL_PARTS, COLUMNS } from '../lib/peer-measurements.ts'
 import { type Summary, summarize } from '../lib/statistics.ts'
-import { DOCUMENT_KINDS } from '../peers/documents.mjs.mts'
+import { DOCUMENT_KINDS } from '../peers/documents.mjs'
 import { metricId, type Result } from './result.ts'
 
 export const DOCS_PAGES = ['README.md', 'docs/benchmarks.md'] as const

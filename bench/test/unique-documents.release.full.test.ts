@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { ProcessOwner } from '../../harness/process.ts'
 import { PeerProcesses } from '../lib/line-process.ts'
 import { PEERS_FOLDER } from '../lib/peer-requirements.ts'
-import { UNIQUE_KIND } from '../peers/documents.mjs.mts'
+import { UNIQUE_KIND } from '../peers/documents.mjs'
 
 /** This peer fails a call that has a key of an earlier call. */
 const PEER = `

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import grpc from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
-import { orderSchema } from '../../../harness/orders.mjs.mts'
+import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 

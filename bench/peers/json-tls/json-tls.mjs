@@ -8,7 +8,7 @@
 import { once } from 'node:events'
 import * as net from 'node:net'
 import * as tls from 'node:tls'
-import { orderSchema } from '../../../harness/orders.mjs.mts'
+import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, readPem, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 

@@ -6,7 +6,7 @@
  * encrypted by the built-in middleware with its default cipher.
  */
 import moleculer from 'moleculer'
-import { DATE_PATTERN, ID_PATTERN } from '../../../harness/orders.mjs.mts'
+import { DATE_PATTERN, ID_PATTERN } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, requireHeaders, sharedKey, TIMEOUT_MS } from '../production.mjs'
 

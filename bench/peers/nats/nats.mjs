@@ -6,7 +6,7 @@
  * counters, and none are added.
  */
 import { connect, headers } from '@nats-io/transport-node'
-import { orderSchema } from '../../../harness/orders.mjs.mts'
+import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, pemPath, requireHeaders, TIMEOUT_MS } from '../production.mjs'
 import { startBroker } from './broker.mjs'

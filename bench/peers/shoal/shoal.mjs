@@ -1,6 +1,6 @@
 /** The shoal peer. It uses only the public API: the nodes discover each other, and calls are routed by service name. */
 
-import { orderSchema } from '../../../harness/orders.mjs.mts'
+import { orderSchema } from '../../../harness/orders.mjs'
 import { runCallPeer } from '../calls.mjs'
 import { isProduction, newHeaders, requireHeaders, sharedKey } from '../production.mjs'
 import { newChunk, newObject } from '../streams.mjs'
