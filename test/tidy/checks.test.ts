@@ -1,6 +1,15 @@
 /** Each architecture check reports the violation that it exists for, and accepts similar code that is permitted. */
 import { expect, it } from 'vitest'
-import { checkAddOns, checkCore, checkCycles, checkFolders, checkPurity, parse } from './checks.ts'
+import {
+  checkAddOns,
+  checkCore,
+  checkCycles,
+  checkFolders,
+  checkPurity,
+  internalMembers,
+  parse,
+  usedMembers,
+} from './checks.ts'
 
 const one = (text: string, path = 'src/a.ts') => [parse(path, text)]
 const all = (files: Record<string, string>) => Object.entries(files).map(([path, text]) => parse(path, text))
@@ -85,4 +94,13 @@ it('refuses a cycle of files, even if one of its imports is a type import', () =
   expect(checkCycles(all({ ...files, 'src/b.ts': "import type { a } from './a.ts'" }))).toEqual([
     'src/a.ts -> src/b.ts -> src/a.ts',
   ])
+})
+
+it('finds the uses of internal members, but not the members of other objects with the same name', () => {
+  const internal = internalMembers(
+    'class A {\n/** @internal */ get hasWork() {}\n/** @internal */ remove() {}\n/** Public. */ stop() {} }',
+  )
+  expect(internal).toEqual(['hasWork', 'remove'])
+  expect(usedMembers('const { hasWork } = node; this.#registration?.remove()', internal)).toEqual(internal)
+  expect(usedMembers('list.remove(item); registration.stop()', internal)).toEqual([])
 })

@@ -162,6 +162,26 @@ export function checkAddOns(sources: readonly Source[], permitted: readonly stri
     )
 }
 
+/** Returns the names of the class members in a file that are marked `@internal`. */
+export function internalMembers(text: string): string[] {
+  const { statements } = ts.createSourceFile('', text, ts.ScriptTarget.Latest, true)
+  return statements
+    .filter(ts.isClassDeclaration)
+    .flatMap(({ members }) => members)
+    .filter((member) => ts.getJSDocTags(member).some(({ tagName }) => tagName.text === 'internal'))
+    .flatMap(({ name }) => name?.getText() ?? [])
+}
+
+/**
+ * Returns those members that a file uses. The check has no types, so a name of one word, which other classes may have
+ * too, counts only on a receiver that is named like a node or a registration.
+ */
+export function usedMembers(text: string, names: readonly string[]): string[] {
+  const patternOf = (name: string): string =>
+    /[A-Z]/.test(name) ? `\\b${name}\\b` : `([nN]ode|[rR]egistration)(\\(\\))?\\)?\\??\\.${name}\\b`
+  return names.filter((name) => new RegExp(patternOf(name)).test(text))
+}
+
 /** Reports cycles of imports between files, including type imports. */
 export function checkCycles(sources: readonly Source[]): string[] {
   const importsOf = new Map(sources.map(({ path, imports }) => [path, imports.flatMap(({ file }) => file ?? [])]))

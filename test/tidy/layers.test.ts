@@ -10,9 +10,11 @@ import {
   checkCycles,
   checkFolders,
   checkPurity,
+  internalMembers,
   parse,
   parseImports,
   type Source,
+  usedMembers,
 } from './checks.ts'
 import { ADD_ONS, CORE, EFFECTIVELY_PURE, SHELLS, STATELESS_UTILITIES } from './layers.ts'
 
@@ -52,6 +54,16 @@ it('add-ons take only public names and two pure checks from RPC, which they impo
     .flatMap(([, list = '']) => list.match(/\w+/g) ?? [])
   expect(names).toContain('currentCall')
   expect(names.filter((name) => !permitted.has(name))).toEqual([])
+})
+
+it.for(['shoal-node', 'services/registration'])('add-ons use no internal member of the class in node/%s.ts', (file) => {
+  const internal = internalMembers(readFileSync(`${root}src/node/${file}.ts`, 'utf8'))
+  expect(internal).not.toEqual([])
+  const paths = ADD_ONS.flatMap((folder) => projectFiles(`src/${folder}`, '.ts'))
+  const uses = paths.flatMap((path) =>
+    usedMembers(readFileSync(`${root}${path}`, 'utf8'), internal).map((name) => `${path} uses ${name}`),
+  )
+  expect(uses).toEqual([])
 })
 
 it('only the Nest transport, which creates nodes, loads the main entry point', () => {
