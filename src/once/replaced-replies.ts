@@ -7,7 +7,6 @@ const limiters = new WeakMap<ShoalNode, FaultLimiter>()
 
 /** Emits at most one fault a minute on each node. */
 export function reportReplacedReply(node: ShoalNode): void {
-  const limiter = limiters.get(node) ?? new FaultLimiter(() => node.clock.now())
-  limiters.set(node, limiter)
+  const limiter = limiters.getOrInsertComputed(node, () => new FaultLimiter(() => node.clock.now()))
   if (limiter.add('reply') !== undefined) node.report(createFault('SERVICE_FAILED', 'lease-reply-replaced', MESSAGE))
 }

@@ -32,8 +32,9 @@ export interface RunParts extends OnceParts {
 }
 
 export class Run {
+  readonly #finalLease = Promise.withResolvers<Lease>()
   /** Resolves with the final lease when the run reaches the state `released`. */
-  readonly released: Promise<Lease>
+  readonly released: Promise<Lease> = this.#finalLease.promise
   readonly #parts: RunParts
   readonly #controller = new AbortController()
   /** Cancels the renewal timer, which would keep a finished run in memory. */
@@ -50,12 +51,10 @@ export class Run {
   #abortedAt = 0
   /** Whether this node has already reported the run as lost, because the work outlasted `drain`. */
   #isReportedLost = false
-  #onReleased = (_lease: Lease): void => {}
 
   constructor(parts: RunParts, grants: readonly string[], sentAt: number) {
     this.#parts = parts
     this.#arbiters = new Set(grants)
-    this.released = new Promise((resolve) => (this.#onReleased = resolve))
     const { leaseMs } = parts.options
     this.#deadline = leaseMs === undefined ? undefined : new LeaseDeadline(parts.node.clock, leaseMs, sentAt)
     void this.#deadline?.enforce(this.signal, () => this.abort(`the lease was not renewed for ${leaseMs} ms`))
@@ -126,7 +125,7 @@ export class Run {
     const arbiters = new Set([...this.#arbiters, ...roster.arbiters()])
     await detached(() => client.release([...arbiters], lease))
     this.#state = 'released'
-    this.#onReleased(lease)
+    this.#finalLease.resolve(lease)
   }
 
   /**

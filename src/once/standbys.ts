@@ -26,9 +26,9 @@ export class ActiveStandbys {
 
   /** Records a poll, and returns whether the node is an active standby. */
   admit(id: string, node: string, now: number): boolean {
-    const active = this.#polledAt.get(id) ?? new Map<string, number>()
+    const active = this.#polledAt.getOrInsert(id, new Map())
     if (active.size === ACTIVE_STANDBYS_MAX && !active.has(node)) return false
-    this.#polledAt.set(id, active.set(node, now))
+    active.set(node, now)
     return true
   }
 

@@ -55,7 +55,7 @@ const applications = new WeakMap<ShoalNode, Map<string, Servers>>()
  */
 export function createAdapter(node: ShoalNode, options: AdapterOptions): (nsp: unknown) => Adapter {
   const { name } = checkOptions<Partial<AdapterOptions>>('createAdapter', options ?? {}, { name: nameRule })
-  const all = applications.get(checkValue('node', node, nodeRule)) ?? new Map<string, Servers>()
+  const all = applications.getOrInsert(checkValue('node', node, nodeRule), new Map())
   if (name === undefined) throw invalidInput(NO_NAME)
   if (all.size === 0) {
     const read = () =>
@@ -72,8 +72,7 @@ export function createAdapter(node: ShoalNode, options: AdapterOptions): (nsp: u
       read,
     })
   }
-  const servers = all.get(name) ?? new Servers(node, `shoal.socket.io.${name}`)
-  applications.set(node, all.set(name, servers))
+  const servers = all.getOrInsertComputed(name, () => new Servers(node, `shoal.socket.io.${name}`))
   // Socket.IO calls this function with `new`, so it cannot be an arrow function.
   return function adapterOf(nsp) {
     return new ShoalAdapter(nsp, node, servers)

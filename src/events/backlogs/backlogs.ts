@@ -195,10 +195,9 @@ export class Backlogs {
   /** Resolves when all events have been sent and their calls have ended, or after `ms`. */
   async drain(ms: number): Promise<void> {
     if (this.#byKey.size === 0) return
-    const empty = new Promise<void>((resolve) => {
-      this.#onEmpty = resolve
-    })
-    await within(empty, ms, this.#clock)
+    const empty = Promise.withResolvers<void>()
+    this.#onEmpty = empty.resolve
+    await within(empty.promise, ms, this.#clock)
   }
 
   /** Empties all queues, ends all waits, and returns the events that were not sent. */

@@ -109,10 +109,9 @@ export class DeadLetters {
   close(): Promise<void> | undefined {
     this.#parts.deadlines.close()
     if (this.#unfinished.size === 0) return undefined
-    const idle = new Promise<void>((resolve) => {
-      this.#onIdle = resolve
-    })
-    return within(idle, CLOSE_WAIT_MS, this.#parts.clock).then(() => {
+    const idle = Promise.withResolvers<void>()
+    this.#onIdle = idle.resolve
+    return within(idle.promise, CLOSE_WAIT_MS, this.#parts.clock).then(() => {
       if (this.#unfinished.size === 0) return
       for (const letter of this.#unfinished) letter.release?.()
       const problem = `${this.#unfinished.size} calls of an onDeadLetter hook were still running ${CLOSE_WAIT_MS} ms after the node began to close`

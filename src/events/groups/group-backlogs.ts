@@ -39,8 +39,7 @@ export function sumByGroup(parts: Iterable<BacklogPart>): GroupBacklog[] {
   const sums = new Map<string, Sum>()
   for (const part of parts) {
     const { group, event, expiresInMs, problem } = part
-    const sum = sums.get(group) ?? emptySum(group)
-    sums.set(group, sum)
+    const sum = sums.getOrInsertComputed(group, emptySum)
     for (const name of ['members', 'held', 'heldWithoutMember', 'queued', 'running'] as const)
       sum[name] += part[name] ?? 0
     if (event !== undefined && sum.events.length < EVENTS_MAX && !sum.events.includes(event))

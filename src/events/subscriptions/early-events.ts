@@ -72,9 +72,7 @@ export class EarlyEvents {
       this.#timer = inIsolatedContext(() => clock.setTimeout(() => this.close(), this.#endsAt - clock.monotonicMs()))
       this.#timer.unref()
     }
-    const kept = this.#kept.get(event) ?? []
-    this.#kept.set(event, kept)
-    kept.push(early)
+    this.#kept.getOrInsert(event, []).push(early)
     budget.charge(this, early.heapBytes, early.stored.size)
     this.#offer(event, [early])
   }

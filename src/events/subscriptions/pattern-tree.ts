@@ -24,15 +24,11 @@ export class PatternTree<Entry extends PatternEntry> {
 
   add(entry: Entry): void {
     if (!entry.pattern.includes('*')) {
-      this.#exact.set(entry.pattern, (this.#exact.get(entry.pattern) ?? new Set<Entry>()).add(entry))
+      this.#exact.getOrInsert(entry.pattern, new Set()).add(entry)
       return
     }
     let branch = this.#root
-    for (const segment of entry.pattern.split('.')) {
-      const next = branch.children.get(segment) ?? newBranch()
-      branch.children.set(segment, next)
-      branch = next
-    }
+    for (const segment of entry.pattern.split('.')) branch = branch.children.getOrInsertComputed(segment, newBranch)
     branch.entries.add(entry)
   }
 

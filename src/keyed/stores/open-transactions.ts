@@ -20,16 +20,14 @@ const checks = new WeakMap<object, () => boolean>()
 export function transactionCheckOf(database: object): () => boolean {
   const given: PoolOrClient = database
   if (given.idleCount === undefined) return () => given.release === undefined && isInTransaction(given)
-  const known = checks.get(database)
-  if (known !== undefined) return known
-  let wasInTransaction = false
-  // A pool releases the client of a query just before the query resolves.
-  given.on?.('release', (_error, client) => {
-    wasInTransaction = isInTransaction(client)
+  return checks.getOrInsertComputed(database, () => {
+    let wasInTransaction = false
+    // A pool releases the client of a query just before the query resolves.
+    given.on?.('release', (_error, client) => {
+      wasInTransaction = isInTransaction(client)
+    })
+    return () => wasInTransaction
   })
-  const check = (): boolean => wasInTransaction
-  checks.set(database, check)
-  return check
 }
 
 function isInTransaction(client: Client): boolean {

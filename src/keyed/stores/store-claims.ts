@@ -12,16 +12,13 @@ const claimsByDatabase = new WeakMap<object, Map<string, Claim>>()
 
 /** Records that a store uses the same rows as every other store with this database and table. */
 export function registerTable(store: KeyedStore, database: object, table: string): void {
-  const claims = claimsByDatabase.get(database) ?? new Map<string, Claim>()
-  const claim = claims.get(table) ?? {}
-  claimsByDatabase.set(database, claims.set(table, claim))
-  claimsByStore.set(store, claim)
+  const claims = claimsByDatabase.getOrInsert(database, new Map())
+  claimsByStore.set(store, claims.getOrInsert(table, {}))
 }
 
 /** Throws INVALID_ARGUMENT if another service uses the same rows. A wrapper is a new store, because it may change keys. */
 export function claimStore(store: KeyedStore, service: string): void {
-  const claim = claimsByStore.get(store) ?? {}
-  claimsByStore.set(store, claim)
+  const claim = claimsByStore.getOrInsert(store, {})
   claim.service ??= service
   if (claim.service === service) return
   throw invalidInput(

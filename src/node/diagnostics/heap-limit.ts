@@ -13,7 +13,6 @@ interface HeapSettings {
   readonly options: string
   /** The limit of the young generation, which Node.js reports only in a worker thread. */
   readonly workerYoungMib: number | undefined
-  readonly v8Major: number
 }
 
 const MIB = 2 ** 20
@@ -52,16 +51,15 @@ function configuredYoungBytes({ options, workerYoungMib }: HeapSettings): number
 }
 
 /**
- * The young generation that V8 chooses, as measured for V8 11 to 14. It is negligible with up to 512 MiB of memory,
+ * The young generation that V8 chooses, as measured for V8 14. It is negligible with up to 512 MiB of memory,
  * and grows in powers of two until the memory reaches 4 GiB.
  */
-function defaultYoungBytes({ options, memoryBytes, v8Major }: HeapSettings): number {
+function defaultYoungBytes({ options, memoryBytes }: HeapSettings): number {
   // By default, V8 gives the heap half of the memory.
   const heapMib = optionValue(options, 'max-heap-size')
   const memoryMib = heapMib === undefined ? memoryBytes / MIB : 2 * heapMib
   if (memoryMib <= 512) return 0
-  const largestMib = v8Major < 13 ? 48 : v8Major === 13 ? 192 : 96
-  return largestMib * Math.min(1, nextPowerOfTwo(memoryMib) / 4_096) * MIB
+  return 96 * Math.min(1, nextPowerOfTwo(memoryMib) / 4_096) * MIB
 }
 
 /** Accepts the spellings of Node.js and V8: dashes or underscores, `=` or a space, and quotes. */

@@ -106,7 +106,6 @@ function v8HeapUsage(): HeapUsage | undefined {
     memoryBytes: reportedLimitBytes() ?? machineBytes(),
     options: [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' '),
     workerYoungMib: process.getBuiltinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb,
-    v8Major: Number.parseInt(process.versions.v8, 10),
   })
   return { heapBytes: oldGenerationBytes('space_used_size'), heapLimitBytes }
 }

@@ -55,8 +55,7 @@ export function unfinishedCalls({ clock, rpc, events }: UnfinishedSources): Unfi
   const rows = new Map<string, Row>()
   const rowOf = (target: Target): Row => {
     const key = [target.kind, target.name, target.method, target.from?.kind, target.from?.name].join('\0')
-    if (!rows.has(key)) rows.set(key, { ...target, ...NO_CALLS })
-    return rows.get(key) as Row
+    return rows.getOrInsertComputed(key, () => ({ ...target, ...NO_CALLS }))
   }
   const keyCounts: KeyCounts = new Map()
   for (const call of rpc.incomingCalls()) {
@@ -102,9 +101,9 @@ function addRunning(row: Row, call: IncomingCall, now: number): void {
 /** Streams and long polls do not count, because many readers of one key are normal. */
 function countKey(row: Row, { keyHash, output, watchesDrain }: IncomingCall, keyCounts: KeyCounts): void {
   if (keyHash === undefined || output !== undefined || watchesDrain) return
-  const counts = keyCounts.get(row) ?? new Map<number, number>()
+  const counts = keyCounts.getOrInsertComputed(row, () => new Map())
   const count = (counts.get(keyHash) ?? 0) + 1
-  keyCounts.set(row, counts.set(keyHash, count))
+  counts.set(keyHash, count)
   row.busiestKeyCalls = Math.max(row.busiestKeyCalls ?? 0, count)
 }
 

@@ -42,12 +42,10 @@ export function isShuttingDown(node: object): boolean {
   return processShutdown.nodes.has(node)
 }
 
-let abandonStart = (): void => {}
+const abandoned = Promise.withResolvers<void>()
 
 /** Resolves when `suppressClosedOnExit` has left an operation pending, so that the program never finishes its start. */
-export const startAbandoned: Promise<void> = new Promise((resolve) => {
-  abandonStart = resolve
-})
+export const startAbandoned: Promise<void> = abandoned.promise
 
 /**
  * Runs an operation of a node. If the operation rejects with CLOSED because a signal is about to terminate the process,
@@ -60,7 +58,7 @@ export async function suppressClosedOnExit<Result>(node: object, wait: () => Pro
   } catch (error) {
     const isExpected = processShutdown.mustExit && isShuttingDown(node) && isShoalError(error, 'CLOSED')
     if (!isExpected) throw error
-    abandonStart()
+    abandoned.resolve()
     return new Promise(() => {})
   }
 }
