@@ -1,6 +1,6 @@
 /** One pass over all due rows of a store, which can take several polls. It counts the due alarms and their age. */
 import type { NodeClock } from '../../index.ts'
-import type { DueRow } from '../stores/store.ts'
+import { type DueRow, idOf } from '../stores/store.ts'
 
 export const OVERDUE_MS = 60_000
 /** The age of further alarms with the time 0 is not measured. */
@@ -65,9 +65,9 @@ export class Scan {
   }
 
   add(alarm: DueAlarm): void {
-    const { key, name, time } = alarm
+    const { name, time } = alarm
     const now = this.#clock.now()
-    const id = `${key}\0${name}`
+    const id = idOf(alarm)
     const before = this.#seenBefore?.get(id)
     // Only a later time is progress. An update that sets a due alarm again makes its time a little earlier.
     const seenAt = before !== undefined && time <= before.time ? before.seenAt : now

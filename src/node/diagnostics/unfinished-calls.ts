@@ -2,7 +2,9 @@
  * Lists the calls that are running on this node or waiting for a concurrency slot, for the CLI. The list is computed on
  * demand, so it includes calls that began before the CLI connected. The field names are part of the wire protocol.
  */
+
 import type { Clock } from '../../base/clock.ts'
+import { addCount } from '../../base/counters.ts'
 import { isBuiltIn } from '../../base/names.ts'
 import type { Events } from '../../events/index.ts'
 import { type IncomingCall, isAsyncIterable, isFull, type Rpc } from '../../rpc/index.ts'
@@ -102,9 +104,7 @@ function addRunning(row: Row, call: IncomingCall, now: number): void {
 function countKey(row: Row, { keyHash, output, watchesDrain }: IncomingCall, keyCounts: KeyCounts): void {
   if (keyHash === undefined || output !== undefined || watchesDrain) return
   const counts = keyCounts.getOrInsertComputed(row, () => new Map())
-  const count = (counts.get(keyHash) ?? 0) + 1
-  counts.set(keyHash, count)
-  row.busiestKeyCalls = Math.max(row.busiestKeyCalls ?? 0, count)
+  row.busiestKeyCalls = Math.max(row.busiestKeyCalls ?? 0, addCount(counts, keyHash, 1))
 }
 
 function fullLimitOf({ task, ticket, provided }: IncomingCall): Row['fullLimit'] {
