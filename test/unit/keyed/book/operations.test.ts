@@ -222,6 +222,15 @@ describe('the arguments', () => {
     expect(await scene.outcome(server.add('ann', id))).toBe(1)
   })
 
+  it.each(['worker-undefined', 'null-1', 'a:null:b', ':3000'])(
+    'may have the ID of an event that the node %o has published',
+    async (name) => {
+      const { node, add } = await scene.start({}, { name })
+      const { id } = await net.run(node.publish('paid', 1, { receipt: true }))
+      expect(await scene.outcome(add('ann', id))).toBe(1)
+    },
+  )
+
   it('must not have a rememberFor below a minute', async () => {
     await expect(net.run(server.add('ann', 'a', 1, { rememberFor: 3_600 }))).rejects.toThrow(/rememberFor must be.*60/)
   })
