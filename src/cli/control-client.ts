@@ -62,7 +62,7 @@ export async function mapNodes<Result>(
   nodes: readonly string[],
   request: (node: string) => Promise<Result>,
 ): Promise<Result[]> {
-  const sorted = [...nodes].sort()
+  const sorted = nodes.toSorted()
   const results: Result[] = []
   // Each request of a batch may close the connection to an earlier node.
   const batchSize = Math.min(CLOSING_MAX, connectionBudget())

@@ -64,8 +64,7 @@ export class LostInstances {
   /** Merges what a node reports about the members that are dead now. */
   handleReport(report: Pick<NodeReport, 'deaths' | 'lost'>, now: number): void {
     const isDead = ({ node }: { readonly node: string }): boolean => this.#members.get(node)?.state === 'dead'
-    for (const { node, agoMs } of report.deaths.filter(isDead))
-      if (!this.#diedAt.has(node)) this.#diedAt.set(node, now - agoMs)
+    for (const { node, agoMs } of report.deaths.filter(isDead)) this.#diedAt.getOrInsert(node, now - agoMs)
     for (const { node, service, hasDied, agoMs } of report.lost.filter(isDead))
       if (hasDied && !this.#lost.some((lost) => lost.node === node && lost.service === service))
         this.#lost = [...this.#lost, { service, node, version: undefined, at: now - agoMs }]

@@ -139,10 +139,8 @@ export class StatsBoard {
       .filter(([name, { isOpen }]) => live.has(name) && !isOpen)
       .filter(([name, { incarnation, updatedAt }]) => incarnation !== live.get(name) || now - updatedAt > RETRY_MS)
       .sort(([, a], [, b]) => a.updatedAt - b.updatedAt)
-    this.#queue = [
-      ...[...live.keys()].filter((name) => !this.#subscriptions.has(name)),
-      ...broken.map(([name]) => name),
-    ]
+    const added = live.keys().filter((name) => !this.#subscriptions.has(name))
+    this.#queue = [...added, ...broken.map(([name]) => name)]
     this.#startQueued()
     const unsubscribed = {
       stats: undefined,

@@ -58,7 +58,7 @@ export function printLogLine(screen: Screen, time: Date, cells: readonly string[
 /** Lists the first ten names in alphabetical order, and counts the rest. */
 export function formatNames(names: readonly string[]): string {
   const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : ''
-  return [...names].sort().slice(0, NAMES_SHOWN).join(', ') + more
+  return names.toSorted().slice(0, NAMES_SHOWN).join(', ') + more
 }
 
 /** Formats a count with its noun, as in `1 node` or `3 nodes`. */

@@ -33,8 +33,7 @@ export class LargeMeta {
   load(service: string): Promise<unknown> | undefined {
     const missing = this.#registry.getInstances(service).filter((instance) => this.#isMissing(instance))
     if (missing.length === 0) return undefined
-    if (!this.#requests.has(service)) this.#requests.set(service, this.#fetch(service, missing))
-    return this.#requests.get(service)
+    return this.#requests.getOrInsertComputed(service, () => this.#fetch(service, missing))
   }
 
   /** Makes filters see the fetched metadata. A filter that reads missing metadata does not match. */

@@ -105,9 +105,9 @@ export class CallSeries implements CallListener {
 
   #add({ service, method, group }: MethodName, table: Set<MethodSeries>): MethodSeries {
     const series = new MethodSeries({ service, method, group }, `${service}/${method}`, this.#sinks)
-    const methods = this.#methods.get(service) ?? new Map<string, MethodSeries>()
+    const methods = this.#methods.getOrInsert(service, new Map())
     if (methods.size === 0) this.#onService(service)
-    this.#methods.set(service, methods.set(keyOf(series), series))
+    methods.set(keyOf(series), series)
     table.add(series)
     return series
   }

@@ -44,20 +44,17 @@ export async function waitForServices(
   const timeoutError = (): WaitTimeoutError => new WaitTimeoutError(missing, timeoutMs, options.whyMissing?.())
   if (timeoutMs === 0) throw timeoutError()
 
-  const cleanups: (() => void)[] = []
+  const { promise, resolve, reject } = Promise.withResolvers<void>()
+  const listener: FeedListener = (event) => {
+    if (event === undefined)
+      reject(new ShoalError('CLOSED', 'the node or client was closed while waiting for services'))
+    else if (wanted.has(event.instance.service) && isComplete()) resolve()
+  }
+  const cleanups = [source.subscribe(listener)]
   try {
-    await new Promise<void>((resolve, reject) => {
-      const listener: FeedListener = (event) => {
-        if (event === undefined)
-          return reject(new ShoalError('CLOSED', 'the node or client was closed while waiting for services'))
-        if (wanted.has(event.instance.service) && isComplete()) resolve()
-      }
-      cleanups.push(source.subscribe(listener))
-      if (Number.isFinite(timeoutMs)) {
-        cleanups.push(setTimer(() => reject(timeoutError()), timeoutMs))
-      }
-      if (signal !== undefined) cleanups.push(onAbort(signal, () => reject(cancelled(signal))))
-    })
+    if (Number.isFinite(timeoutMs)) cleanups.push(setTimer(() => reject(timeoutError()), timeoutMs))
+    if (signal !== undefined) cleanups.push(onAbort(signal, () => reject(cancelled(signal))))
+    await promise
   } finally {
     for (const cleanup of cleanups) cleanup()
   }

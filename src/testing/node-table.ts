@@ -76,13 +76,8 @@ export class NodeTable {
    * the traffic stays in memory.
    */
   addressOf(ref: NodeRef): string {
-    const name = nameOf(ref)
-    const known = this.#addresses.get(name)
-    if (known !== undefined) return known
-    const number = this.#addresses.size + 1
-    const address = `127.7.${number >> 8}.${number & 0xff}`
-    this.#addresses.set(name, address)
-    return address
+    const next = this.#addresses.size + 1
+    return this.#addresses.getOrInsert(nameOf(ref), `127.7.${next >> 8}.${next & 0xff}`)
   }
 
   /** Throws INVALID_ARGUMENT if the node is not running. */

@@ -36,15 +36,13 @@ export class RealTime implements TimeSource {
   }
 
   advance(ms: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#waiting.set(
-        reject,
-        this.clock.setTimeout(() => {
-          this.#waiting.delete(reject)
-          resolve()
-        }, ms),
-      )
-    })
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    const timer = this.clock.setTimeout(() => {
+      this.#waiting.delete(reject)
+      resolve()
+    }, ms)
+    this.#waiting.set(reject, timer)
+    return promise
   }
 
   async until(condition: () => boolean, limitMs: number): Promise<boolean> {

@@ -99,16 +99,11 @@ export class VirtualTime implements TimeSource {
   }
 
   #wait(ms: number, condition: (() => boolean) | undefined): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      this.#waiters.add({
-        limitAt: this.#at(ms),
-        hasRunHousekeeping: condition !== undefined,
-        condition,
-        resolve,
-        reject,
-      })
-      this.#scheduleTurn()
-    })
+    const { promise, resolve, reject } = Promise.withResolvers<boolean>()
+    const hasRunHousekeeping = condition !== undefined
+    this.#waiters.add({ limitAt: this.#at(ms), hasRunHousekeeping, condition, resolve, reject })
+    this.#scheduleTurn()
+    return promise
   }
 
   #at(ms: number): number {

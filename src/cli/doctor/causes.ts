@@ -31,7 +31,7 @@ export function causeFindings(judgements: Judgements): Finding[] {
 /** Describes the most serious cause for which a failing service waits, or else the service if it is a cause itself. */
 export function causeFor(error: Pick<LastError, 'service' | 'message'>, all: Judgements): string | undefined {
   const { service, message } = error
-  const [vertex, own] = [...all].find(([{ id }]) => id === `service:${service}`) ?? []
+  const [vertex, own] = all.entries().find(([{ id }]) => id === `service:${service}`) ?? []
   // A service can wait for several causes, so an error that it has passed on leads to the service that the error names.
   const rest = message.slice(message.indexOf(`${service}.`) + service.length)
   const callee = vertex?.outgoing.find(({ to }) => own?.waitsFor && rest.includes(` ${to.name}.`))?.to.name
@@ -40,7 +40,7 @@ export function causeFor(error: Pick<LastError, 'service' | 'message'>, all: Jud
   const failed = methodNamedIn(message, service)
   const [method = failed] = own?.methods ?? []
   if (failed !== method && vertex?.methods.has(failed)) return undefined
-  const cause = [...all].find(([each]) => (own?.waitsFor ?? [vertex]).includes(each))
+  const cause = all.entries().find(([each]) => (own?.waitsFor ?? [vertex]).includes(each))
   return cause && describeCause(...cause)
 }
 

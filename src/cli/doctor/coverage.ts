@@ -24,14 +24,20 @@ export function passed(snapshot: Snapshot, { covers = () => true, text, needsAns
   const covered = new Set(namesOf(answered.filter(covers)))
   // Two processes can have the same name, and the line must hold for both.
   for (const name of [...namesOf(answered.filter((probe) => !covers(probe))), ...unresponsive]) covered.delete(name)
-  const running = new Set([...present, ...[...members.values()].filter(isLive).map(({ name }) => name)])
+  const running = new Set([
+    ...present,
+    ...members
+      .values()
+      .filter(isLive)
+      .map(({ name }) => name),
+  ])
   const unchecked = [...running].filter((name) => !covered.has(name) && !unresponsive.includes(name))
   const exceptions = Object.entries({ 'no answer from': unresponsive, 'not checked:': unchecked })
     .filter(([, names]) => names.length > 0)
     .map(([label, names]) => `${label} ${quoteNames(names)}`)
   const remark = needsAnswer === true && unresponsive.length > 0
   if (covered.size === 0) return remark ? { text: exceptions.join('; '), remark } : undefined
-  const hasDead = [...members.values()].some(({ name, state }) => state === 'dead' && !present.has(name))
+  const hasDead = members.values().some(({ name, state }) => state === 'dead' && !present.has(name))
   const node = exceptions.length > 0 ? 'other node' : hasDead ? 'live node' : 'node'
   return { text: [...exceptions, text(node)].join('; '), ...(remark && { remark }) }
 }

@@ -118,15 +118,13 @@ export class LoadResults {
 
   #addFailure(second: Second, { code, executed, message, remote }: Failure): void {
     second.failed++
-    const kind = this.#failures.get(`${code} ${executed}`) ?? { code, executed, message, calls: 0 }
-    this.#failures.set(`${code} ${executed}`, kind)
+    const kind = this.#failures.getOrInsert(`${code} ${executed}`, { code, executed, message, calls: 0 })
     kind.calls++
     if (code !== 'REMOTE') return
     const thrown = remote?.code ?? null
     const hasRow = thrown === null || this.#handlerErrors.has(thrown) || this.#handlerErrors.size < HANDLER_CODES_MAX
     const key = hasRow ? thrown : '(other)'
-    const row = this.#handlerErrors.get(key) ?? { code: key, message, calls: 0 }
-    this.#handlerErrors.set(key, row)
+    const row = this.#handlerErrors.getOrInsert(key, { code: key, message, calls: 0 })
     row.calls++
   }
 

@@ -288,7 +288,7 @@ function drain(starts: number, elapsedMs: number): number {
  * replays the bucket from the boot times, and returns the boot time of the oldest start that is still in the bucket.
  */
 function drainedBefore(bootTimes: readonly number[], leaves: number, now: number): number {
-  const sorted = [...bootTimes].sort((a, b) => a - b)
+  const sorted = bootTimes.toSorted((a, b) => a - b)
   let starts = 0
   for (const [i, bootAt] of sorted.entries()) {
     const gapMs = (sorted[i + 1] ?? now) - bootAt

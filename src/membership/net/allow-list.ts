@@ -24,9 +24,5 @@ function addBlock(blocks: BlockList, block: unknown): void {
   if (family === 0 || prefix > width) {
     throw invalidOption(`allow contains '${String(block)}', which is not a CIDR block such as 10.0.0.0/8 or fd00::/8`)
   }
-  const type = family === 6 ? 'ipv6' : 'ipv4'
-  blocks.addSubnet(address, prefix, type)
-  // The BlockList of Bun 1.1 matches nothing, so all gossip would be dropped.
-  if (!blocks.check(address, type))
-    throw invalidOption('allow needs net.BlockList, which this runtime lacks: upgrade the runtime')
+  blocks.addSubnet(address, prefix, family === 6 ? 'ipv6' : 'ipv4')
 }

@@ -75,7 +75,7 @@ export class Keyring implements KeyringControl {
   }
 
   list(): readonly string[] {
-    return this.#keys.map((key) => btoa(String.fromCharCode(...key)))
+    return this.#keys.map((key) => key.toBase64())
   }
 
   #append(key: Uint8Array): void {
@@ -118,10 +118,9 @@ function fromBytes(key: Uint8Array, what: string): Uint8Array {
 
 /** Parses hex or base64. 32 hex digits are also valid base64 for a 24-byte key, and are read as base64. */
 function fromText(text: string): Uint8Array | undefined {
-  if (/^([0-9a-f]{48}|[0-9a-f]{64})$/i.test(text))
-    return Uint8Array.from(text.match(/../g) ?? [], (hex) => Number.parseInt(hex, 16))
+  if (/^([0-9a-f]{48}|[0-9a-f]{64})$/i.test(text)) return Uint8Array.fromHex(text)
   try {
-    return Uint8Array.from(atob(text.replaceAll('-', '+').replaceAll('_', '/')), (char) => char.charCodeAt(0))
+    return Uint8Array.fromBase64(text.replaceAll('-', '+').replaceAll('_', '/'))
   } catch {
     return undefined // The caller reports the error without quoting the key.
   }

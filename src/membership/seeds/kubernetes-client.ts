@@ -128,7 +128,7 @@ function toTrustAnchors(bundle: string): string {
 }
 
 /**
- * Some releases of Node.js, such as 22.23.1 and 24.17.0, match no certificate with an IPv6 address
+ * Some releases of Node.js, such as 26.4.0, match no certificate with an IPv6 address
  * (https://github.com/nodejs/node/issues/64144). After a mismatch, the address is therefore compared again.
  */
 function ipv6IdentityCheck(address: string): (host: string, certificate: PeerCertificate) => Error | undefined {

@@ -24,7 +24,7 @@ export function parseKubernetesSeed(text: string): { readonly query: PodQuery; r
   const [, selector, port, search = ''] = FORM.exec(text) ?? []
   if (selector === undefined) return 'has no valid label selector, as in k8s://app=shop,tier=api:7946?namespace=prod'
   const parameters = new URLSearchParams(search)
-  const unknown = [...parameters.keys()].find((name) => name !== 'namespace' && name !== 'serviceAccountPath')
+  const unknown = parameters.keys().find((name) => name !== 'namespace' && name !== 'serviceAccountPath')
   if (unknown !== undefined) return `has the parameter '${unknown}', but only namespace and serviceAccountPath exist`
   const namespace = parameters.get('namespace') ?? undefined
   if (namespace !== undefined && !NAMESPACE.test(namespace))

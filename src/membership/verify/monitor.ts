@@ -78,7 +78,7 @@ export class Monitor {
   }
 
   handleConnectionEvent(id: number, event: MonitorEvent, now: number): void {
-    const target = [...this.#targets.values()].find(({ connectionId }) => connectionId === id)
+    const target = this.#targets.values().find(({ connectionId }) => connectionId === id)
     if (target === undefined) return
     const { entry } = target
     if (target.isOpen && now - target.openedAt >= STABLE_MS) target.backoffMs = BACKOFF_MS_MIN

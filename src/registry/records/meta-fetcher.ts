@@ -86,7 +86,7 @@ export class MetaFetcher {
       if (this.#isStoreFull || this.#inFlight >= IN_FLIGHT_MAX) break
       if (entry.dueTick > this.#tick || entry.isInFlight || !this.#fits(entry.ref.bytes)) continue
       const node = this.#beginRequest(entry)
-      if (node !== undefined) hashesByNode.set(node, [...(hashesByNode.get(node) ?? []), entry.ref.hash])
+      if (node !== undefined) hashesByNode.getOrInsert(node, []).push(entry.ref.hash)
     }
     for (const [to, hashes] of hashesByNode) this.#sendRequests(to, hashes)
   }

@@ -61,7 +61,7 @@ export class MetaStore {
   }
 
   putOwn(hash: string, meta: ServiceMeta, bytes: Uint8Array): void {
-    if (!this.#own.has(hash)) this.#own.set(hash, { meta, bytes, weight: bytes.length })
+    this.#own.getOrInsert(hash, { meta, bytes, weight: bytes.length })
   }
 
   /**

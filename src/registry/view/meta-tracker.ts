@@ -37,8 +37,7 @@ export class MetaTracker<Member extends RecordOwner> {
   fetchFor(stored: StoredRecord): void {
     const { metaRef, service, node } = stored.record
     if (metaRef === undefined || this.#parts.fetchMeta === undefined) return
-    const pending = this.#awaitingMeta.get(metaRef.hash) ?? new Map<string, StoredRecord>()
-    this.#awaitingMeta.set(metaRef.hash, pending.set(`${service}\0${node}`, stored))
+    this.#awaitingMeta.getOrInsertComputed(metaRef.hash, () => new Map()).set(`${service}\0${node}`, stored)
     this.#parts.fetchMeta(metaRef)
   }
 

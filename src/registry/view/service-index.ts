@@ -24,10 +24,8 @@ export class ServiceIndex {
 
   put(instance: Instance): void {
     const { service, node } = instance
-    const nodes = this.#services.get(service)
     this.#delistings.delete(service)
-    if (nodes === undefined) this.#services.set(service, new Map([[node, instance]]))
-    else nodes.set(node, instance)
+    this.#services.getOrInsertComputed(service, () => new Map()).set(node, instance)
   }
 
   remove({ service, node }: Instance): void {
