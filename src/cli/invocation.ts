@@ -9,7 +9,6 @@ import type { Context } from './control-client.ts'
 import { withEnvFiles } from './env-file.ts'
 import type { Screen } from './screen.ts'
 import { resolveSettings, type Settings, sameNameWarning, suggestFor } from './settings.ts'
-import { sanitize } from './text.ts'
 
 export const CERTIFICATE_ADVICE =
   'this command needs its own certificate: pass --cert, --cert-key and --ca, and the name in that certificate as --name; for a SPIFFE ID, set SHOAL_TLS_VERIFY_NAME=false'
@@ -42,11 +41,11 @@ export function createInvocation(parsed: ParsedOptions, processEnv: Environment,
   let mergedEnv: Environment | undefined
   const env = (defaultFile?: string): Environment => {
     if (mergedEnv !== undefined) return mergedEnv
-    const warn = (message: string): void => screen.note(sanitize(`warning: ${message}`))
+    const warn = (message: string): void => screen.note(`warning: ${message}`)
     const files = [...(parsed['env'] ?? [])]
     if (files.length === 0 && defaultFile !== undefined) {
       files.push(defaultFile)
-      screen.note(sanitize(`Reading variables from ${defaultFile}`))
+      screen.note(`Reading variables from ${defaultFile}`)
     }
     mergedEnv = withEnvFiles(processEnv, files, warn)
     for (const message of unknownVariables(mergedEnv)) warn(message)

@@ -12,6 +12,7 @@ export interface Screen {
   /** Writes to stdout without appending a newline, for the CLI's own control sequences. */
   readonly write: (text: string) => void
   readonly print: (line: string) => void
+  /** Writes a line to stderr. Unlike `print`, it escapes control characters, so the line may contain untrusted text. */
   readonly note: (line: string) => void
   /** Opens stdin, for a command that reads what the user types. */
   readonly input?: () => NodeJS.ReadableStream

@@ -15,7 +15,6 @@ import { peerChecksFrom } from '../node/options/environment-tls.ts'
 import { flagOption, keyOf, numberOption, type ParsedOptions, textOption } from './arguments.ts'
 import { CliError } from './cli-error.ts'
 import { createSuggest, type Option, type Suggest } from './suggestion.ts'
-import { sanitize } from './text.ts'
 
 export interface Settings {
   readonly cluster: string
@@ -89,7 +88,7 @@ export function suggestFor(parsed: ParsedOptions): Suggest {
 export function sameNameWarning({ name }: Settings, nodes: readonly { readonly name: string }[]): string | undefined {
   if (!nodes.some((node) => node.name === name)) return undefined
   const fix = 'choose another name with --name or SHOAL_CERT_NAME, and with mTLS use a certificate for that name'
-  return sanitize(`warning: this command has the name of the node '${name}', so that node refuses its calls: ${fix}`)
+  return `warning: this command has the name of the node '${name}', so that node refuses its calls: ${fix}`
 }
 
 function isRegularFile(path: string): boolean {

@@ -7,7 +7,7 @@ import { isBuiltIn } from '../../base/names.ts'
 import type { DrainState } from '../../node/diagnostics/control.ts'
 import { CliError } from '../cli-error.ts'
 import { assertLive, type Context, callControl, delay, formatFailure, type NodeResult } from '../control-client.ts'
-import { jsonLine, pluralize, printTable, sanitize } from '../text.ts'
+import { jsonLine, pluralize, printTable } from '../text.ts'
 
 export interface DrainTarget {
   readonly node: string
@@ -29,10 +29,10 @@ export async function drain(action: Context, target: DrainTarget, waitMs: number
   assertLive(client, node)
   const connection = { ...settings, rpc: await client.rpc() }
   for (const last of lastInstances(action, target))
-    screen.note(sanitize(`warning: no other node runs '${last}', so its calls will fail until you resume it`))
+    screen.note(`warning: no other node runs '${last}', so its calls will fail until you resume it`)
   const started = await callControl(connection, node, ['drain', service ?? null, { all }])
   if (started.error === undefined)
-    screen.note(sanitize(`draining ${nameOf(target)}: new calls are refused, and running calls can finish`))
+    screen.note(`draining ${nameOf(target)}: new calls are refused, and running calls can finish`)
   let result = started
   const deadline = AbortSignal.timeout(waitMs)
   while (result.error === undefined && describeRunning(result.value, target) !== undefined && !deadline.aborted) {
@@ -48,10 +48,10 @@ export async function drain(action: Context, target: DrainTarget, waitMs: number
   const running = describeRunning(state, target)
   if (running !== undefined) {
     const message = `${nameOf(target)} stays drained, with ${running} still running; ${howToEnd}`
-    if (screen.signal.aborted) screen.note(sanitize(message)) // After Ctrl-C, main.ts prints no error.
+    if (screen.signal.aborted) screen.note(message) // After Ctrl-C, main.ts prints no error.
     throw new CliError('failed', message)
   }
-  screen.note(sanitize(`drained until it is resumed or restarted; ${howToEnd}`))
+  screen.note(`drained until it is resumed or restarted; ${howToEnd}`)
   if (service !== undefined) return
   const background =
     state.background === 'active'
@@ -81,7 +81,7 @@ export function printState(
   const services = servicesOf(value, target.service)
   const rows = services.map((each) => [node, each.service, each.status, `${each.running}`, each.reason ?? ''])
   if (settings.json) screen.print(jsonLine({ node, drained: value.drained, background: value.background, services }))
-  else if (rows.length === 0) screen.note(sanitize(`${node} provides no service at the moment`))
+  else if (rows.length === 0) screen.note(`${node} provides no service at the moment`)
   else printTable(screen, [['NODE', 'SERVICE', 'STATUS', 'RUNNING', 'REASON'], ...rows])
   return value
 }

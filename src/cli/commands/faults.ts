@@ -8,7 +8,7 @@ import { NODE_MODULE } from '../../node/diagnostics/stats-service.ts'
 import type { Rpc } from '../../rpc/index.ts'
 import { CliError } from '../cli-error.ts'
 import { type Context, delay, failureOf, formatFailure, mapNodes } from '../control-client.ts'
-import { jsonLine, pluralize, printLogLine, sanitize } from '../text.ts'
+import { jsonLine, pluralize, printLogLine } from '../text.ts'
 import { pollChanges } from './watch.ts'
 
 /** The state of following one node. A restarted node gets a new subscription. */
@@ -59,7 +59,7 @@ export async function followFaults(action: Context): Promise<void> {
     screen.note(`following the faults of ${pluralize(readable, 'node')}; press Ctrl-C to stop`)
     for (const subscription of first) void follow(subscription)
     for await (const changes of pollChanges(client, screen.signal)) {
-      for (const { kind, what, detail } of changes) if (kind === 'watch') screen.note(sanitize(`${what}: ${detail}`))
+      for (const { kind, what, detail } of changes) if (kind === 'watch') screen.note(`${what}: ${detail}`)
       for (const subscription of subscribeToNewNodes(0)) void follow(subscription)
     }
   } finally {
@@ -77,9 +77,7 @@ async function read({ screen, settings }: Context, rpc: Rpc, subscription: Subsc
     for await (const item of rpc.calls.streamCb(NODE_MODULE, 'faults', [count], options)) {
       const batch = item as FaultBatch
       if (batch.missed > 0)
-        screen.note(
-          sanitize(`${node}: skipped ${pluralize(batch.missed, 'fault')} that occurred too quickly to be shown`),
-        )
+        screen.note(`${node}: skipped ${pluralize(batch.missed, 'fault')} that occurred too quickly to be shown`)
       for (const { at, code, message } of batch.faults) {
         const time = new Date(at)
         if (settings.json) screen.print(jsonLine({ at: time.toISOString(), node, code, message }))
@@ -91,7 +89,7 @@ async function read({ screen, settings }: Context, rpc: Rpc, subscription: Subsc
   } catch (error) {
     const failure = failureOf(error)
     if (subscription.failure === undefined && !screen.signal.aborted)
-      screen.note(sanitize(`cannot follow the faults of ${node}: ${formatFailure(failure)}`))
+      screen.note(`cannot follow the faults of ${node}: ${formatFailure(failure)}`)
     subscription.failure = failure.code
   }
 }

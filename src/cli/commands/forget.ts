@@ -7,7 +7,7 @@ import { isLive } from '../../client/live-member.ts'
 import type { MemberState } from '../../membership/index.ts'
 import { CliError } from '../cli-error.ts'
 import { type Context, callControl, formatFailure, mapNodes, type NodeResult } from '../control-client.ts'
-import { formatNames, jsonLine, pluralize, printTable, sanitize } from '../text.ts'
+import { formatNames, jsonLine, pluralize, printTable } from '../text.ts'
 
 type StateResult = NodeResult<MemberState | null>
 
@@ -16,8 +16,7 @@ export async function forget(action: Context, member: string): Promise<void> {
   const { client, screen, settings } = action
   const connection = { ...settings, rpc: await client.rpc() }
   const nodes = client.live.map(({ name }) => name).filter((name) => name !== member)
-  const asking = `asking ${pluralize(nodes.length, 'node')} to forget '${member}', if none of them sees it alive`
-  screen.note(sanitize(asking))
+  screen.note(`asking ${pluralize(nodes.length, 'node')} to forget '${member}', if none of them sees it alive`)
   const before = await mapNodes(nodes, (node) => callControl(connection, node, ['memberState', member]))
   const isListedLive = client.members.some((each) => each.name === member && isLive(each))
   const objection = refusalOf(action, member, before, isListedLive) ?? (await probeMember(action, member))
@@ -30,7 +29,7 @@ export async function forget(action: Context, member: string): Promise<void> {
   printResults(action, member, before, after)
   const kept = after.filter(({ value }) => value !== null).map(({ node }) => node)
   if (kept.length > 0) throw new CliError('failed', `'${member}' may still be listed by ${formatNames(kept)}`)
-  screen.note(sanitize(`'${member}' is forgotten; a process of that name can join again`))
+  screen.note(`'${member}' is forgotten; a process of that name can join again`)
 }
 
 function refusalOf(

@@ -11,7 +11,7 @@ import { RotationClient } from '../keys/rotation-client.ts'
 import { nextRotationStep, type RotationStep } from '../keys/rotation-plan.ts'
 import type { Screen } from '../screen.ts'
 import type { Settings } from '../settings.ts'
-import { formatNames, jsonLine, pluralize, printTable, sanitize } from '../text.ts'
+import { formatNames, jsonLine, pluralize, printTable } from '../text.ts'
 
 interface KeyOptions {
   /** The value of `SHOAL_NEW_KEY`. */
@@ -145,12 +145,12 @@ async function runRounds(rotation: Rotation): Promise<string | undefined> {
 /** Resolves with the names of the nodes that failed to apply the round. */
 async function runRound(rotation: Rotation, round: Round): Promise<string[]> {
   const { client, screen, newKey, rounds } = rotation
-  screen.note(sanitize(`${ROUND_LABELS[round.type]}: ${formatNames(round.nodes)}`))
+  screen.note(`${ROUND_LABELS[round.type]}: ${formatNames(round.nodes)}`)
   rounds.push(round)
   if (round.type !== 'add') client.prefer(newKey)
   const answers = await mapNodes(round.nodes, (node) => applyRound(rotation, round.type, node))
   return answers.flatMap(({ node, error }) => {
-    if (error !== undefined) screen.note(sanitize(`${node}: ${formatFailure(error)}`))
+    if (error !== undefined) screen.note(`${node}: ${formatFailure(error)}`)
     return error === undefined ? [] : [node]
   })
 }

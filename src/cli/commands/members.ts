@@ -7,7 +7,7 @@ import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
 import { isBootId, timeOfBootId } from '../../registry/index.ts'
 import { CliError } from '../cli-error.ts'
 import type { Screen } from '../screen.ts'
-import { formatDuration, jsonLine, printTable, sanitize } from '../text.ts'
+import { formatDuration, jsonLine, printTable } from '../text.ts'
 
 /** The sort order of member states, with live members first. */
 const ORDER: readonly Member['state'][] = ['alive', 'suspect', 'left', 'dead']
@@ -41,7 +41,7 @@ export function showMembers(client: ClusterClient, screen: Screen, options: List
   const suggestsFilter =
     (options.states ?? []).length === 0 && members.filter((each) => !isLive(each)).length >= FILTER_HINT_THRESHOLD
   const hint = suggestsFilter ? '; use --state alive,suspect to show only live nodes' : ''
-  screen.note(sanitize(`${summary.join(', ')}, as seen by ${source.name} at ${source.address}${hint}`))
+  screen.note(`${summary.join(', ')}, as seen by ${source.name} at ${source.address}${hint}`)
 }
 
 /** The `--state` and `--tag` options, as the user typed them. */

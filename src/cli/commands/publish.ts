@@ -29,7 +29,7 @@ export async function publishEvent(
   if (settings.json) screen.print(jsonLine(receipt))
   else if (taken > 0) screen.print(`taken by ${taken}${inGroups}`)
   for (const { node: name, group, why } of missed)
-    screen.note(sanitize(`not delivered to ${group === undefined ? '' : `the group ${group} on `}${name}: ${why}`))
+    screen.note(`not delivered to ${group === undefined ? '' : `the group ${group} on `}${name}: ${why}`)
   if (taken === 0) throw new CliError('failed', `no subscriber accepted '${event}'`)
   await node.leave({ drain: handledMs })
   const { handedOver } = node.inspect().events

@@ -9,7 +9,7 @@ import { type JobStatus, type LastRun, noOutcomes } from '../../once/job-log.ts'
 import { ONCE_SERVICE, OUTCOMES } from '../../once/lease.ts'
 import { CliError } from '../cli-error.ts'
 import type { Screen } from '../screen.ts'
-import { formatDuration, jsonLine, printTable, sanitize } from '../text.ts'
+import { formatDuration, jsonLine, printTable } from '../text.ts'
 import type { ListingOptions } from './members.ts'
 
 /** How far the clock of the machine that runs the command may be behind the clocks of the nodes. */
@@ -32,8 +32,7 @@ export async function showRuns(
   if (json) screen.print(jsonLine(jobs))
   else if (jobs.length === 0) screen.note(answers.length === 0 ? 'no node uses shoal/once' : 'nothing has run yet')
   else printTable(screen, [HEADER, ...jobs.map((job) => formatRow(job, now))], screen.columns())
-  if (refusals.length > 0)
-    screen.note(sanitize(`${refusals.length} of ${answers.length} nodes did not respond; ${refusals[0]}`))
+  if (refusals.length > 0) screen.note(`${refusals.length} of ${answers.length} nodes did not respond; ${refusals[0]}`)
 }
 
 function formatRow({ job, last, missed, lastSuccessAt, outcomes }: JobStatus, now: number): string[] {

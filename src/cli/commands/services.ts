@@ -9,7 +9,7 @@ import { CliError } from '../cli-error.ts'
 import { groupsOf } from '../consumer-groups.ts'
 import { describeMeta } from '../instance-meta.ts'
 import type { Screen } from '../screen.ts'
-import { formatDuration, formatNames, jsonLine, printTable, sanitize, truncate } from '../text.ts'
+import { formatDuration, formatNames, jsonLine, printTable, truncate } from '../text.ts'
 import type { ListingOptions } from './members.ts'
 
 /** Throws a CliError if `name` has no running instance. */
@@ -67,7 +67,7 @@ function printGroups(screen: Screen, instances: readonly Instance[], followsTabl
   const unknown = instances.filter(({ service, metaPending }) => service === EVENTS_SERVICE && metaPending)
   if (unknown.length === 0) return
   const nodes = formatNames(unknown.map(({ node }) => node))
-  screen.note(sanitize(`the subscription lists of ${nodes} are too large to fetch; see: npx shoal top --by service`))
+  screen.note(`the subscription lists of ${nodes} are too large to fetch; see: npx shoal top --by service`)
 }
 
 /** The JSON stays a list of instances, so the groups of a node are a field of its `shoal.events` instance. */

@@ -15,7 +15,7 @@ import { UP_NODE_VARIABLE } from '../../node/options/known-variables.ts'
 import { CliError } from '../cli-error.ts'
 import type { Screen } from '../screen.ts'
 import { GOSSIP_PORT, suggestFor } from '../settings.ts'
-import { padTo, sanitize } from '../text.ts'
+import { padTo } from '../text.ts'
 import { PORT_MAX, PortReservations } from '../up/port-reservations.ts'
 import { isBackgroundJob } from '../up/process-tree.ts'
 import { type ProcfileEntry, readProcfile } from '../up/procfile.ts'
@@ -53,7 +53,7 @@ export function findEnvFile(procfile: string): string | undefined {
 
 /** Resolves when all processes have exited. Throws a CliError if a process failed before it was asked to stop. */
 export async function up(settings: UpSettings, screen: Screen): Promise<void> {
-  const entries = readProcfile(settings.file, (message) => screen.note(sanitize(`warning: ${message}`)))
+  const entries = readProcfile(settings.file, (message) => screen.note(`warning: ${message}`))
   const ports = new PortReservations()
   try {
     const environments = await environmentsOf(entries, settings, ports, screen)

@@ -21,7 +21,7 @@ const POLL_MS = 250
 /** Throws a CliError after `waitMs` or on Ctrl-C. */
 export async function wait(settings: Settings, screen: Screen, options: WaitOptions): Promise<void> {
   const { service, instances, waitMs } = options
-  screen.note(sanitize(`waiting up to ${waitMs / 1_000} s for ${pluralize(instances, 'instance')} of '${service}'`))
+  screen.note(`waiting up to ${waitMs / 1_000} s for ${pluralize(instances, 'instance')} of '${service}'`)
   const deadline = AbortSignal.timeout(waitMs)
   let client: ClusterClient | undefined
   let connectError: CliError | undefined

@@ -5,7 +5,7 @@ import type { ClusterClient } from '../../client/cluster-client.ts'
 import type { Member } from '../../membership/index.ts'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
 import type { Screen } from '../screen.ts'
-import { jsonLine, printLogLine, sanitize } from '../text.ts'
+import { jsonLine, printLogLine } from '../text.ts'
 import { describeMember } from './members.ts'
 import { describeInstance } from './services.ts'
 
@@ -23,9 +23,7 @@ export interface Change {
 
 export async function watch(client: ClusterClient, screen: Screen, json: boolean): Promise<void> {
   const { source, live } = client
-  screen.note(
-    sanitize(`watching ${live.length} nodes through ${source.name} at ${source.address}; press Ctrl-C to stop`),
-  )
+  screen.note(`watching ${live.length} nodes through ${source.name} at ${source.address}; press Ctrl-C to stop`)
   client.serviceEvents()
   for await (const changes of pollChanges(client, screen.signal)) {
     const at = new Date()

@@ -2,7 +2,6 @@
 import { createInterface } from 'node:readline'
 import type { Environment } from '../../node/options/environment.ts'
 import type { Screen } from '../screen.ts'
-import { sanitize } from '../text.ts'
 import { planLaunch } from './launch.ts'
 import { ProcessTree } from './process-tree.ts'
 import { withoutKeys } from './procfile.ts'
@@ -96,7 +95,7 @@ export class SupervisedProcess {
   }
 
   #note(text: string): void {
-    this.#screen.note(sanitize(`${this.#options.prefix} ${text}`))
+    this.#screen.note(`${this.#options.prefix} ${text}`)
   }
 }
 
