@@ -3,7 +3,7 @@
  * that the member is not alive.
  */
 import { tryParseHostPort } from '../../base/address.ts'
-import { isLive } from '../../client/live-member.ts'
+import { isLive } from '../../membership/core/member.ts'
 import type { MemberState } from '../../membership/index.ts'
 import { CliError } from '../cli-error.ts'
 import { type Context, callControl, formatFailure, mapNodes, type NodeResult } from '../control-client.ts'

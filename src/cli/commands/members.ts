@@ -1,7 +1,7 @@
 /** The `members` command lists the nodes of the cluster. Other commands reuse its filter and its member summary. */
 
 import type { ClusterClient } from '../../client/cluster-client.ts'
-import { isLive } from '../../client/live-member.ts'
+import { isLive } from '../../membership/core/member.ts'
 import type { Member } from '../../membership/index.ts'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
 import { isBootId, timeOfBootId } from '../../registry/index.ts'

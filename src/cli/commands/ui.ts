@@ -5,7 +5,7 @@
 import { systemClock } from '../../base/clock.ts'
 import { isBuiltIn } from '../../base/names.ts'
 import type { ClusterClient } from '../../client/cluster-client.ts'
-import { isLive } from '../../client/live-member.ts'
+import { isLive } from '../../membership/core/member.ts'
 import type { Member } from '../../membership/index.ts'
 import { RECENT_MS } from '../../node/diagnostics/retention.ts'
 import type { Instance } from '../../registry/index.ts'

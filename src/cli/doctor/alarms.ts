@@ -14,7 +14,7 @@ const FAILING_MIN = 10
 /** A node lists the alarms for which it has no handler under this name, even if other nodes run them. */
 const NO_HANDLER = '(no handler)'
 
-type Gauge = NonNullable<NodeReport['alarms']>[number] & { readonly node: string }
+type Gauge = NodeReport['alarms'][number] & { readonly node: string }
 
 /** The due alarms of one service and name. */
 interface Backlog {

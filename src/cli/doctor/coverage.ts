@@ -3,7 +3,7 @@
  * and names the other nodes, so that it cannot contradict what another check reports about them.
  */
 
-import { isLive } from '../../client/live-member.ts'
+import { isLive } from '../../membership/core/member.ts'
 import { type Problem, quoteNames } from './finding.ts'
 import type { Probe, Snapshot } from './snapshot.ts'
 

@@ -5,7 +5,7 @@
 
 import { splitBy } from '../../base/group-by.ts'
 import { isBuiltIn } from '../../base/names.ts'
-import { isLive } from '../../client/live-member.ts'
+import { isLive } from '../../membership/core/member.ts'
 import type { Member } from '../../membership/index.ts'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
 import type { Crash, Death } from '../../node/diagnostics/death-log.ts'

@@ -4,7 +4,7 @@
  */
 
 import { splitBy } from '../../base/group-by.ts'
-import { isLive } from '../../client/live-member.ts'
+import { isLive } from '../../membership/core/member.ts'
 import { TAG_ZONE } from '../../membership/wire/tags.ts'
 import { passed } from './coverage.ts'
 import { hasReportedOtherKeys, KEYS_FIX } from './faults.ts'

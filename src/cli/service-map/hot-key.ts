@@ -1,5 +1,6 @@
 /** Decides whether one affinity key explains the overload of a service. */
 import { splitBy } from '../../base/group-by.ts'
+import { isLoadFailure } from '../thresholds.ts'
 import type { Unfinished } from '../unfinished-calls.ts'
 import { isSignificant, type Measured, summarize } from './traffic-summary.ts'
 
@@ -31,14 +32,9 @@ export function findHotKey(
   return 2 * hot.length > nodes.size ? hot.sort((a, b) => keyCallsOf(b) - keyCallsOf(a))[0] : undefined
 }
 
-/** Gives the numbers of a row that `findHotKey` has returned. */
-export function describeHotKey({ busiestKeyCalls, running }: Unfinished): string {
-  return `one key has ${busiestKeyCalls} of the ${running} running calls`
-}
-
 function failsUnderLoad(measured: readonly Measured[]): boolean {
   const { code, failed, refused, calls } = summarize(measured)
-  return (code === 'OVERLOADED' || code === 'DEADLINE_EXCEEDED') && isSignificant(failed + refused, calls)
+  return isLoadFailure(code) && isSignificant(failed + refused, calls)
 }
 
 function keyCallsOf({ busiestKeyCalls }: Unfinished): number {

@@ -107,7 +107,7 @@ export function reportsUnfinished(row: NodeRow | undefined): boolean {
   return row?.traffic?.at(-1)?.unfinished !== undefined
 }
 
-export function measuredOf({ name, traffic = [] }: Pick<NodeRow, 'name' | 'traffic'>): Measured[] {
+function measuredOf({ name, traffic = [] }: NodeRow): Measured[] {
   const windowMs = traffic.reduce((sum, { forMs }) => sum + forMs, 0)
   // Each sample repeats the calls that are still running.
   const current = traffic.flatMap(({ rows }, index) => (index === traffic.length - 1 ? rows : rows.filter(hasEnded)))

@@ -162,10 +162,8 @@ export class SeedReports {
    */
   handleRound(results: readonly JoinResult[], isAlone: boolean, now: number): boolean {
     const isFromSnapshot = ({ seed }: JoinResult): boolean => seed === 'snapshot'
-    this.#last = [...results.filter((each) => !isFromSnapshot(each)), ...results.filter(isFromSnapshot)].slice(
-      0,
-      KEPT_MAX,
-    )
+    const seedsFirst = [...results.filter((each) => !isFromSnapshot(each)), ...results.filter(isFromSnapshot)]
+    this.#last = seedsFirst.slice(0, KEPT_MAX)
     if (!isAlone) this.#isReported = false
     this.#aloneSince = isAlone && results.some(isFailure) ? (this.#aloneSince ?? now) : undefined
     this.#gracePeriodMs = results.some(isSlow) ? JOIN_TIMEOUT_MS : UNRESPONSIVE_GRACE_MS

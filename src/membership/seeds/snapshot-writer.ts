@@ -7,7 +7,7 @@
  */
 import type { HostPort } from '../../base/address.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { ShoalError } from '../../base/errors.ts'
+import { asError, ShoalError } from '../../base/errors.ts'
 import { within } from '../../base/promises.ts'
 import type { Notice } from '../core/effects.ts'
 import type { Member } from '../core/member.ts'
@@ -161,7 +161,7 @@ export class SnapshotWriter {
       this.#errors++
       this.#changed = true
       this.#nextAt = this.#owner.clock.monotonicMs() + RETRY_MS
-      this.#reportFailure(reasonOf(error))
+      this.#reportFailure(asError(error).message)
     }
   }
 
@@ -189,8 +189,4 @@ async function loadSnapshot(file: SnapshotFile, cluster: string): Promise<Loaded
   const text = bytes.toString()
   const parsed = parseSnapshot(text, cluster)
   return parsed.ok ? { initialAddresses: parsed.addresses, text } : { ignored: parsed.reason }
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

@@ -30,7 +30,7 @@ export function markOf(vertex) {
 }
 
 /** @param {string | undefined} id The ID of a vertex. @param {PageView} view */
-export function serviceOf(id, { services, groups }) {
+function serviceOf(id, { services, groups }) {
   return services.find(({ name }) => `service:${name}` === id) ?? groups?.find(({ name }) => `group:${name}` === id)
 }
 
