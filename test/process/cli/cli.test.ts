@@ -78,6 +78,12 @@ describe('the shoal executable', () => {
     expect(events).toEqual([])
   })
 
+  it('escapes control characters in its notes', async () => {
+    const seed = await start(1, { cluster: 'notes', name: 'a\u202eb' })
+    const { stderr } = await shoal.cli(['members', '--seed', seed, '--cluster', 'notes', '--timeout', '20'])
+    expect(stderr).toContain('as seen by a\\u{202e}b at')
+  })
+
   it('reaches an encrypted cluster only with a matching key', async () => {
     const seed = await start(2, { cluster: 'safe', keys: [KEY] })
     const env = { SHOAL_SEEDS: seed, SHOAL_CLUSTER: 'safe' }
