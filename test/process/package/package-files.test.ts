@@ -19,6 +19,7 @@ const ALLOWED_FILES = [
   /^docs\/.+\.(md|svg|png)$/,
   /^docs\/images\/bench-results\.json$/,
   /^examples\/(deploy|monitoring)\/(.+\.(md|ts|yaml)|Dockerfile|dashboard\.json)$/,
+  /^examples\/(mysql-store|socket-io)\/[^/]+\.(md|ts)$/,
   /^examples\/shop\/(Procfile|README\.md|(package|tsconfig)\.json|(src|test)\/.+\.ts)$/,
   /^src\/[^/]+\/README\.md$/,
 ]
