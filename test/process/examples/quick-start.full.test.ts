@@ -1,9 +1,10 @@
-/** The three files of the quick start import each other, so they are compiled and run here as one project. */
+/** The files of the quick start import each other, so they are compiled and run here as one project. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { promisify } from 'node:util'
+import { promisify, stripVTControlCharacters } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { recipeText } from '../../support/docs/recipe.ts'
 import { freePort } from '../../support/network/free-ports.ts'
 import { BuiltPackage } from '../../support/package/built-package.ts'
 import { until } from '../../support/until.ts'
@@ -41,7 +42,7 @@ beforeAll(async () => {
     extends: join(ROOT, 'tsconfig.json'),
     compilerOptions: { ...compilerOptions, isolatedDeclarations: false, declaration: false },
     include: [],
-    files: ['contract.ts', 'server.ts', 'caller.ts'],
+    files: ['contract.ts', 'server.ts', 'caller.ts', 'cart.ts'],
   }
   await writeFile(join(project, 'tsconfig.json'), JSON.stringify(tsconfig))
   await writeFile(join(project, 'package.json'), '{ "type": "module" }')
@@ -65,4 +66,13 @@ it('the caller of the quick start finishes without an error when a server is kil
   killed.child.kill('SIGKILL')
   await caller.printed(`User 60 from users-${ports[1]}`)
   expect(await until('the caller exits', () => caller.child.exitCode ?? undefined)).toBe(0)
+})
+
+it('the cart of the quick start survives a restart, and prints what the page shows', async () => {
+  let output = ''
+  for (const item of ['kettle', 'teapot']) {
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, ['cart.ts', item], { cwd: project })
+    output += stdout + stderr
+  }
+  expect(stripVTControlCharacters(output)).toBe(recipeText('getting-started', "{ items: [ 'kettle' ] }"))
 })
