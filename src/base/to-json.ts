@@ -1,5 +1,5 @@
 /** Applies `toJSON()`. */
-import { isDate } from 'node:util/types'
+import { isLeaf } from './value-kinds.ts'
 
 /** A chain of `toJSON()` results that is longer than this counts as endless. */
 const TO_JSON_CALLS_MAX = 8
@@ -10,8 +10,7 @@ const TO_JSON_CALLS_MAX = 8
  */
 export function dataOf(value: unknown, applied?: unknown, calls = 0): unknown {
   const toJSON = toJsonMethodOf(value)
-  if (typeof toJSON !== 'function' || calls === TO_JSON_CALLS_MAX) return value
-  if (ArrayBuffer.isView(value) || isDate(value) || value instanceof URL) return value
+  if (typeof toJSON !== 'function' || calls === TO_JSON_CALLS_MAX || isLeaf(value)) return value
   // A spread can copy the method of another object into a result, and that method may restore hidden fields.
   if (typeof applied === 'function' && (toJSON === applied || Object.hasOwn(value as object, 'toJSON'))) return value
   return dataOf(toJSON.call(value, ''), toJSON, calls + 1)

@@ -6,6 +6,7 @@
  */
 import { RpcException } from '@nestjs/microservices'
 import { tryOrUndefined } from '../base/errors.ts'
+import { hasObjectPrototype } from '../base/value-kinds.ts'
 
 const FIELDS_KEY = 'shoal.nestjs.fields'
 /** Larger fields are not sent, so that they do not push a response over the size limit of a message. */
@@ -74,5 +75,5 @@ function withoutPrivateFields(this: Record<string, unknown>, key: string, item: 
 }
 
 function isContainer(value: unknown): value is object {
-  return Array.isArray(value) || (value != null && Object.getPrototypeOf(value) === Object.prototype)
+  return Array.isArray(value) || hasObjectPrototype(value)
 }

@@ -8,6 +8,7 @@ import { tryOrUndefined } from '../errors.ts'
 import { recordOf } from '../index-keys.ts'
 import { isSameValue } from '../plain-value.ts'
 import { dataOf } from '../to-json.ts'
+import { hasObjectPrototype } from '../value-kinds.ts'
 import { runSchemaSync, type Schema } from './run-schema.ts'
 import { runSchemaBounded } from './schema-sample.ts'
 import { runOnSentForm } from './sent-form.ts'
@@ -149,8 +150,7 @@ function reduce(input: unknown, output: unknown, isDropped: (name: string) => bo
 
 /** Whether the schema has only copied an instance. Its fields may be private, so it must not become sendable data. */
 function isCopiedInstance(input: object, output: object, reduced: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(input)
-  if (prototype === Object.prototype || prototype !== Object.getPrototypeOf(output)) return false
+  if (hasObjectPrototype(input) || Object.getPrototypeOf(input) !== Object.getPrototypeOf(output)) return false
   return isSameValue(reduced, { ...input })
 }
 

@@ -1,9 +1,10 @@
 /** Removes the fields that a JSON Schema does not list. It neither validates a value nor runs a transform. */
 
-import { isDate, isMap, isNativeError, isSet } from 'node:util/types'
+import { isMap, isSet } from 'node:util/types'
 import { tryOrUndefined } from '../errors.ts'
 import { recordFor } from '../index-keys.ts'
 import { dataOf, toJsonMethodOf } from '../to-json.ts'
+import { hasObjectPrototype, isLeaf } from '../value-kinds.ts'
 import { branchesOf, type JsonSchema, resolved, typesOf } from './json-schema.ts'
 import { ARKTYPE, byMatchingMembers, byPassedTests, CLASS } from './union-members.ts'
 
@@ -67,7 +68,7 @@ function createFilter(schemas: readonly (JsonSchema | undefined)[], scope: Scope
   )
   const itemsFor = byMatchingMembers(arrays, root, (some) => itemFiltersOf(some, scope))
   const ofData = (value: unknown, model?: object): unknown => {
-    if (isPlain(value)) return keptFields(value as object, fieldsFor(value as object, model), names)
+    if (hasObjectPrototype(value)) return keptFields(value as object, fieldsFor(value as object, model), names)
     if (!hasParts(value)) return value
     if (Array.isArray(value)) return keptItems(value, itemsFor(value))
     if (isSet(value)) return new Set(ofData([...value]) as unknown[])
@@ -76,7 +77,7 @@ function createFilter(schemas: readonly (JsonSchema | undefined)[], scope: Scope
       return new Map(Array.from(value, ([key, one]) => [key, filters(String(key))?.(one)]))
     }
     // An error also sends fields that are not enumerable.
-    return keptFields(value, fieldsFor(value, model), names, isNativeError(value) ? {} : undefined)
+    return keptFields(value, fieldsFor(value, model), names, Error.isError(value) ? {} : undefined)
   }
   const isKeptWhole = (value: object): boolean => classes.some((type) => value instanceof type)
   const ofJson = models === 'stand-in' ? filterOf(schemas, { ...scope, models: 'json' }) : undefined
@@ -223,10 +224,6 @@ function isOpen(branch: JsonSchema, root: JsonSchema): boolean {
 /** Whether a value may have fields or items. A Temporal value has none once `toJSON` is applied. */
 function hasParts(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false
-  return isPlain(value) || (!isDate(value) && !ArrayBuffer.isView(value) && !(value instanceof URL))
-}
-
-/** This is much faster than the tests for native classes. */
-function isPlain(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+  // The first test is much faster than those for native classes.
+  return hasObjectPrototype(value) || !isLeaf(value)
 }

@@ -7,6 +7,7 @@
 
 import { tryOrUndefined } from '../errors.ts'
 import { recordOf } from '../index-keys.ts'
+import { hasObjectOrNullPrototype } from '../value-kinds.ts'
 import { issuesWithoutCallbacks, mayHave, runSchema, type Schema } from './run-schema.ts'
 import { type SchemaFault, schemaFaults } from './schema-faults.ts'
 
@@ -59,7 +60,7 @@ function arktypeFailure(schema: Schema<unknown>, value: unknown): Failure | unde
   const { allows } = schema as unknown as { allows(value: unknown): boolean }
   if (allows(value)) return undefined
   const readLengths = new Map<unknown, number>()
-  const watched = (part: unknown): unknown => (isPlain(part) ? new Proxy(part, { get }) : part)
+  const watched = (part: unknown): unknown => (isContainer(part) ? new Proxy(part, { get }) : part)
   const get = (part: object, key: string | symbol): unknown => {
     if (typeof key === 'string' && Number(key) >= (readLengths.get(part) ?? 0)) readLengths.set(part, Number(key) + 1)
     return watched(Reflect.get(part, key))
@@ -98,9 +99,9 @@ function sampleOf(
 ): Sample {
   const strides = new Map<unknown, number>()
   const copyOf = (value: unknown): unknown => {
-    countLeft -= isPlain(value) ? 1 : 1 + countOf(value)
+    countLeft -= isContainer(value) ? 1 : 1 + countOf(value)
     if (countLeft < 0) throw new RangeError('the sample is too large')
-    if (!isPlain(value)) return value
+    if (!isContainer(value)) return value
     const [known, items] = [strides.size, Array.isArray(value) ? value : []]
     const length = lengthOf(items)
     const stride = isSpread && length > 0 ? Math.floor(items.length / length) : 1
@@ -120,7 +121,7 @@ function sourceIndex(index: number, stride: number): number {
 /** Adds the list items and nested objects to `count`, until the value is known to be large. That also ends a cycle. */
 function countOf(value: unknown, count = 0): number {
   const isList = Array.isArray(value) || value instanceof Set || value instanceof Map
-  if (!isList && !isPlain(value)) return count
+  if (!isList && !isContainer(value)) return count
   let total = count
   if (isList) {
     for (const inner of value) {
@@ -137,7 +138,6 @@ function countOf(value: unknown, count = 0): number {
   return total
 }
 
-function isPlain(value: unknown): value is object {
-  if (typeof value !== 'object' || value === null) return false
-  return Array.isArray(value) || (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype
+function isContainer(value: unknown): value is object {
+  return Array.isArray(value) || hasObjectOrNullPrototype(value)
 }

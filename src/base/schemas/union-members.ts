@@ -1,6 +1,7 @@
 /** Finds the members of a union that a value matches, by their JSON Schema. Constraints such as `pattern` are ignored. */
-import { isDate, isMap, isSet } from 'node:util/types'
+import { isMap, isSet } from 'node:util/types'
 import { dataOf } from '../to-json.ts'
+import { isLeaf } from '../value-kinds.ts'
 import { branchesOf, type JsonSchema, typesOf, valuesOf } from './json-schema.ts'
 
 /** A keyword of a root that comes from arktype, and so describes exactly which values each member accepts. */
@@ -118,5 +119,5 @@ function branchTestOf(branch: JsonSchema, root: JsonSchema, depth: number): Test
 /** Whether a value is sent as a string or a number, as a date or a Decimal is. */
 function isConverted(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'bigint'
-  return isDate(value) || ArrayBuffer.isView(value) || value instanceof URL || typeof dataOf(value) !== 'object'
+  return isLeaf(value) || typeof dataOf(value) !== 'object'
 }

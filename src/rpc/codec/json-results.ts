@@ -2,6 +2,7 @@
  * Remembers what `toJSON()` returned for the objects of one payload. The fast path and the reference codec may both
  * visit an object, and its `toJSON()`, which may be slow or have side effects, must still run only once.
  */
+import { hasObjectPrototype } from '../../base/value-kinds.ts'
 
 /** A chain of `toJSON()` results that is longer than this counts as endless. */
 const CHAIN_LENGTH_MAX = 10_000
@@ -59,10 +60,6 @@ function isSameData(a: unknown, b: unknown, depth: number): boolean {
   const entries = Object.entries(a as object)
   if (entries.length !== Object.keys(b as object).length) return false
   return entries.every(([key, item]) => isSameData(item, Reflect.get(b as object, key), depth + 1))
-}
-
-function hasObjectPrototype(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
 }
 
 type Result = { readonly data: unknown } | { readonly error: unknown }

@@ -6,6 +6,7 @@
 import { isDigit } from '../../base/index-keys.ts'
 import { DATE_BYTES, EXTENSION_BYTES, OBJECT_BYTES, SLOT_BYTES } from '../../base/msgpack-scan.ts'
 import { ignoreRejection } from '../../base/promises.ts'
+import { hasObjectOrNullPrototype } from '../../base/value-kinds.ts'
 import type { PayloadCodec } from './codec.ts'
 import { RecordCache, type RecordShape } from './records.ts'
 import { hasSymbolData } from './symbol-keys.ts'
@@ -101,8 +102,7 @@ export class PlainCopy {
   }
 
   #object(object: Record<string, unknown>, depth: number): unknown {
-    const prototype: unknown = Object.getPrototypeOf(object)
-    if (prototype !== Object.prototype && prototype !== null) {
+    if (!hasObjectOrNullPrototype(object)) {
       ignoreRejection(object) // A getter may have created a promise just for this read, so nothing awaits it.
       return NOT_PLAIN
     }

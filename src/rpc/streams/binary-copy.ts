@@ -3,8 +3,9 @@
  * before the reader has seen the item. A remote stream is not affected, because it encodes each item at once.
  */
 
-import { isArrayBuffer, isDataView, isMap, isSet } from 'node:util/types'
+import { isDataView } from 'node:util/types'
 import { copyOf } from '../../base/index-keys.ts'
+import { isPlainObject, kindOf } from '../../base/value-kinds.ts'
 
 /** Limits the recursion. No deeper value can be sent to another node. */
 const DEPTH_MAX = 64
@@ -32,23 +33,29 @@ export class BinaryCopy {
   }
 
   #object(value: object, depth: number): unknown {
-    if (ArrayBuffer.isView(value) || isArrayBuffer(value)) {
-      this.bytes += value.byteLength
-      return copyBytes(value)
-    }
-    if (Array.isArray(value)) return this.#tryCopyList(value, depth) ?? value
-    const prototype = Object.getPrototypeOf(value) as object | null
-    if (prototype === null || Object.getPrototypeOf(prototype) === null) {
+    const kind = kindOf(value)
+    if (kind === 'binary') return this.#binary(value as ArrayBufferView | ArrayBuffer)
+    if (kind === 'array') return this.#tryCopyList(value as unknown[], depth) ?? value
+    if (isPlainObject(value)) {
       const values = this.#tryCopyList(Object.values(value), depth)
       if (values === undefined) return value
       const copy = copyOf(value)
       for (const [at, key] of Object.keys(copy).entries()) copy[key] = values[at]
-      return Object.setPrototypeOf(copy, prototype)
+      return Object.setPrototypeOf(copy, Object.getPrototypeOf(value))
     }
-    if (!isMap(value) && !isSet(value)) return value
-    const members = this.#tryCopyList([...value], depth)
+    if (kind !== 'map' && kind !== 'set') return value
+    const members = this.#tryCopyList([...(value as Iterable<unknown>)], depth)
     if (members === undefined) return value
-    return isMap(value) ? new Map(members as [unknown, unknown][]) : new Set(members)
+    return kind === 'map' ? new Map(members as [unknown, unknown][]) : new Set(members)
+  }
+
+  #binary(value: ArrayBufferView | ArrayBuffer): unknown {
+    this.bytes += value.byteLength
+    if (!ArrayBuffer.isView(value)) return value.slice(0)
+    const { byteOffset, byteLength } = value
+    if (isDataView(value)) return new DataView(value.buffer.slice(byteOffset, byteOffset + byteLength))
+    // This method keeps the class of any typed array. The `slice` method of a Buffer would share its memory.
+    return Uint8Array.prototype.slice.call(value)
   }
 
   /** Returns `undefined` if the list has no binary data. */
@@ -62,11 +69,4 @@ export class BinaryCopy {
     }
     return copy
   }
-}
-
-function copyBytes(value: ArrayBufferView | ArrayBuffer): unknown {
-  if (!ArrayBuffer.isView(value)) return value.slice(0)
-  if (isDataView(value)) return new DataView(value.buffer.slice(value.byteOffset, value.byteOffset + value.byteLength))
-  // This method keeps the class of any typed array. The `slice` method of a Buffer would share its memory.
-  return Uint8Array.prototype.slice.call(value)
 }

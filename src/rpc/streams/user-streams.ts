@@ -17,6 +17,7 @@ import { captureContext } from '../../base/async-context.ts'
 import type { Clock } from '../../base/clock.ts'
 import { invalidArgument, RpcError } from '../../base/errors.ts'
 import { messageOf } from '../../base/names.ts'
+import { hasObjectOrNullPrototype } from '../../base/value-kinds.ts'
 import type { CallRequest, InputArgument } from '../api/call-request.ts'
 import { EarlyItems } from './early-items.ts'
 import { EmittedItems } from './emitted-items.ts'
@@ -458,7 +459,7 @@ function eachStream(root: unknown, visit: (stream: AsyncIterable<unknown>) => vo
   try {
     for (const value of found) {
       if (isAsyncIterable(value)) visit(value)
-      else if (isArrayOrPlainObject(value)) addInner(value, found)
+      else if (Array.isArray(value) || hasObjectOrNullPrototype(value)) addInner(value as object, found)
       // A getter may have created the promise just for this search, so nothing awaits it.
       else if (value instanceof Promise) value.catch(ignore)
     }
@@ -476,11 +477,6 @@ function addInner(value: object, found: Set<unknown>): void {
     if (count++ === countMax) return
     if (typeof inner === 'object') found.add(inner)
   }
-}
-
-function isArrayOrPlainObject(value: unknown): value is object {
-  if (typeof value !== 'object' || value === null) return false
-  return Array.isArray(value) || [Object.prototype, null].includes(Object.getPrototypeOf(value))
 }
 
 function ignore(): void {}

@@ -1,14 +1,14 @@
 import { Temporal } from 'temporal-polyfill'
 import { Temporal as Polyfill } from 'temporal-polyfill/implementation'
 import { expect, it } from 'vitest'
-import { isPlain, isSameValue } from '../../../src/base/plain-value.ts'
+import { isCopyable, isSameValue } from '../../../src/base/plain-value.ts'
 
 const day = (number: number) => new Temporal.PlainDate(2030, 1, number)
 
-it('isPlain accepts a Temporal value only if its copy has the same class', () => {
-  expect(isPlain({ days: [day(1), new Date(0)] })).toBe(true)
+it('isCopyable accepts a Temporal value only if its copy has the same class', () => {
+  expect(isCopyable({ days: [day(1), new Date(0)] })).toBe(true)
   const others = [new Polyfill.PlainDate(2030, 1, 1), new (class extends Temporal.PlainDate {})(2030, 1, 1), new Map()]
-  expect(others.map(isPlain)).toEqual([false, false, false])
+  expect(others.map(isCopyable)).toEqual([false, false, false])
 })
 
 it.each<[string, (inner: unknown) => unknown]>([
