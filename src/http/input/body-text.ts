@@ -24,8 +24,7 @@ export function decoderOf(subject: string, charset?: string): (bytes: Uint8Array
   }
   return (bytes) => {
     try {
-      // Without `stream`, some versions of Node.js decode windows-1252 as ISO-8859-1, which has no euro sign.
-      return decoder === UTF8 ? UTF8.decode(bytes) : decoder.decode(bytes, { stream: true }) + decoder.decode()
+      return decoder.decode(bytes)
     } catch {
       throw badRequest(`${subject} is not valid ${decoder.encoding.toUpperCase()}`)
     }
