@@ -85,8 +85,7 @@ export class LoopQueue<Route> {
     }
     this.#recordStep(now)
     if (this.#queued++ === 0) this.#sliceEndedAt = now
-    const lane = this.#lanes.get(route) ?? { requests: [], spentMs: 0 }
-    this.#lanes.set(route, lane)
+    const lane = this.#lanes.getOrInsert(route, { requests: [], spentMs: 0 })
     lane.spentMs = Math.max(lane.spentMs, this.#spentMsMin)
     return new Promise((start, refuse) => lane.requests.push({ arrivedAt: now, timeoutMs, start, refuse }))
   }

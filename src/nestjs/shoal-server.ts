@@ -210,8 +210,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
       const target = isEvent
         ? { service: eventServiceOf(defaultService), method: methodNameOf(route) }
         : targetOf(route, defaultService)
-      const { methods, handlers }: Service = services.get(target.service) ?? { methods: {}, handlers: {} }
-      services.set(target.service, { methods, handlers })
+      const { methods, handlers } = services.getOrInsert(target.service, { methods: {}, handlers: {} })
       const { idempotent, timeout, loadShedding = true }: MethodOptions = run.extras ?? {}
       const all = streamMethodOf(target.method)
       methods[all] = stream({ idempotent, timeout, loadShedding })

@@ -31,15 +31,14 @@ interface Inexpressible {
   readonly elements?: readonly JsonSchema[]
 }
 
-const known = new WeakMap<object, Filters | undefined>()
+const known = new WeakMap<Convertible, Filters | undefined>()
 
 /**
  * Returns the filters for the values that a schema takes and returns, or `undefined` for a schema of another library.
  * Throws if arktype cannot say which fields the schema declares.
  */
 export function arktypeFiltersOf(schema: Convertible): Filters | undefined {
-  if (!known.has(schema)) known.set(schema, filtersOf(schema))
-  return known.get(schema)
+  return known.getOrInsertComputed(schema, filtersOf)
 }
 
 function filtersOf(schema: Convertible): Filters | undefined {

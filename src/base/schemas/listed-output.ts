@@ -39,11 +39,8 @@ export function outputFilterOf(root: JsonSchema | undefined, models: ModelHandli
 
 function filterOf(schemas: readonly (JsonSchema | undefined)[], scope: Scope): Filter {
   const { ids, filters, models } = scope
-  for (const schema of schemas) if (!ids.has(schema)) ids.set(schema, ids.size)
-  const key = [models, ...new Set(schemas.map((schema) => ids.get(schema)))].join()
-  const filter = filters.get(key) ?? createFilter(schemas, scope)
-  filters.set(key, filter)
-  return filter
+  const key = [models, ...new Set(schemas.map((schema) => ids.getOrInsert(schema, ids.size)))].join()
+  return filters.getOrInsertComputed(key, () => createFilter(schemas, scope))
 }
 
 /**

@@ -187,7 +187,7 @@ function wrapCallbacks(schema: unknown, gettersLeft: number): boolean {
     for (const child of visit(part, evaluate)) add(child)
     hasCallbacks ||= gettersLeft < 0 || (part._def?.['effect'] ?? part._def?.['getter']) !== undefined
   }
-  if (hasCallbacks || [...parts].some((part) => Object.hasOwn(part, '_parse')))
+  if (hasCallbacks || parts.values().some((part) => Object.hasOwn(part, '_parse')))
     for (const part of parts) wrapParse(part)
   return hasCallbacks
 }

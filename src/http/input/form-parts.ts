@@ -12,7 +12,7 @@ export function takesFile(branch: Branch, file: object): boolean {
   if (branch.type !== 'object') return false
   const { fields } = branch
   if (branch.isOpaque || hasBytes(branch)) return true
-  const hasOthers = [...fields].some((field) => field !== 'name' && field !== 'type')
+  const hasOthers = fields.values().some((field) => field !== 'name' && field !== 'type')
   const hasBoth = fields.has('name') && fields.has('type')
   // The content of an upload reaches the handler as a stream, and the content of another file only in an open object.
   return 'bytes' in file ? !hasOthers && (hasBoth || branch.member('bytes') !== undefined) : hasBoth || !hasOthers

@@ -35,8 +35,7 @@ export class OutgoingMethods {
 
   /** Adds a method under `nextId`, which must not be `INLINE_METHOD`. */
   define({ service, method }: MethodName): void {
-    const methods = this.#services.get(service) ?? new Map<string, number>()
-    this.#services.set(service, methods)
+    const methods = this.#services.getOrInsertComputed(service, () => new Map())
     methods.set(method, this.#count++)
   }
 }
