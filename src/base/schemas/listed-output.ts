@@ -2,7 +2,7 @@
 
 import { isMap, isSet } from 'node:util/types'
 import { tryOrUndefined } from '../errors.ts'
-import { recordFor } from '../index-keys.ts'
+import { recordFor, setField } from '../index-keys.ts'
 import { dataOf, toJsonMethodOf } from '../to-json.ts'
 import { hasObjectPrototype, isLeaf } from '../value-kinds.ts'
 import { branchesOf, type JsonSchema, resolved, typesOf } from './json-schema.ts'
@@ -124,11 +124,6 @@ function fieldsBefore(fields: Fields, end: string): Fields {
   return copy
 }
 
-function setField(fields: Fields, name: string, value: unknown): void {
-  if (name !== '__proto__') fields[name] = value
-  else Object.defineProperty(fields, name, { value, enumerable: true, writable: true, configurable: true })
-}
-
 /** Returns `items` itself if no item has to change. */
 function keptItems(items: readonly unknown[], filters: ItemFilters): readonly unknown[] {
   let copy: unknown[] | undefined
@@ -156,18 +151,11 @@ function fieldFiltersOf(objects: readonly JsonSchema[], scope: Scope): FieldFilt
   const names = objects.flatMap(({ properties = {} }) => Object.keys(properties))
   const ofNamed = new Map(names.map((name) => [name, lazyFilterOf(name)]))
   // The keys of a record are data, so they share a filter.
-  const ofOther = byPassedTests(
-    indexes.map(
-      ({ key }) =>
-        (name: string) =>
-          key.test(name),
-    ),
-    (passed) =>
-      filterOf(
-        indexes.filter((_, at) => passed[at]).map(({ value }) => value),
-        scope,
-      ),
-  )
+  const tests = indexes.map(({ key }) => key.test.bind(key))
+  const ofOther = byPassedTests<string, Filter>(tests, (passed) => {
+    const schemas = indexes.filter((_, at) => passed[at]).map(({ value }) => value)
+    return filterOf(schemas, scope)
+  })
   return (name) => ofNamed.get(name) ?? ofOther(name)
 }
 
