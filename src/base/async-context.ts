@@ -25,7 +25,10 @@ export function captureContext(): InContext {
   return (work) => captured.runInAsyncScope(work)
 }
 
-/** The symbols under which Node.js keeps the stores of a resource. They depend on its version and its flags. */
+/**
+ * The symbols under which Node.js keeps the stores of a resource. The default is `context_frame`. With
+ * `--no-async-context-frame`, Node.js 26.1 uses `kResourceStore`, and Node.js 26.8 uses `kAsyncLocalStorageContext`.
+ */
 const STORE_SYMBOLS: readonly unknown[] = ['kResourceStore', 'kAsyncLocalStorageContext', 'context_frame']
 
 /** Whether the context in which the package was loaded may hold a store. If not, `outsideCalls` has none either. */
