@@ -172,6 +172,12 @@ export function runSchemaSync<Result>(schema: Schema<Result>, value: unknown): R
   return isThenable(result) ? undefined : result
 }
 
+/** Whether a schema accepts a value. A schema that throws or validates asynchronously counts as rejecting the value. */
+export function accepts(schema: Schema<{ readonly issues?: unknown }>, value: unknown): boolean {
+  const result = tryOrUndefined(() => runSchemaSync(schema, value))
+  return result !== undefined && !result.issues
+}
+
 /** Returns whether the schema may have had callbacks of zod 3 that were not wrapped yet. */
 function wrapCallbacks(schema: unknown, gettersLeft: number): boolean {
   const parts = new Set<Part>()

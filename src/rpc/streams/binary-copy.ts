@@ -6,9 +6,7 @@
 import { isDataView } from 'node:util/types'
 import { copyOf } from '../../base/index-keys.ts'
 import { isPlainObject, kindOf } from '../../base/value-kinds.ts'
-
-/** Limits the recursion. No deeper value can be sent to another node. */
-const DEPTH_MAX = 64
+import { DEPTH_MAX } from '../codec/values.ts'
 
 /** The copy of one item. Containers that hold binary data are copied too, and all other values stay shared. */
 export class BinaryCopy {
@@ -23,6 +21,7 @@ export class BinaryCopy {
   }
 
   #nested(value: unknown, depth: number): unknown {
+    // No deeper value can be sent to another node.
     if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return value
     this.#results ??= new Map()
     if (!this.#results.has(value)) {
