@@ -167,7 +167,9 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
       const revoked = intermediate.issue({ names: ['host'] })
       const host = await startHost({ rpc: { tls: { ...revoked, cert: revoked.cert + intermediate.ca, ca: root.ca } } })
       const ca = hasIntermediate ? [root.ca, intermediate.ca] : root.ca
-      await joinGuest(host, { rpc: { tls: tlsOf('guest', { ca, crl: intermediate.crl([revoked]) }) } })
+      // A node starts only if a CA that it knows has signed one of its lists.
+      const crl = [root.crl([]), intermediate.crl([revoked])]
+      await joinGuest(host, { rpc: { tls: tlsOf('guest', { ca, crl }) } })
       await expect(host.callCb('guest', 'echo', [1], PATIENT)).rejects.toThrow(refusal)
     },
   )
