@@ -207,9 +207,13 @@ describe('the error reference', () => {
     expect(missingFrom('## Fault codes', [...namesOf('faultCodes'), 'NOT_RUN', 'RUN_INTERRUPTED'])).toEqual([])
   })
 
-  it('has one row for every reason of a fault, and for no other reason', () => {
-    const table = rows(section(ERRORS, '## Fault reasons')).slice(1)
-    const documented = table.map(([code, reason]) => `${code} ${reason}`.replaceAll('`', ''))
+  it('lists every reason of a fault once under its code, and no other reason', () => {
+    const [, ...lists] = section(ERRORS, '## Fault reasons').split('\n### ')
+    const documented = lists.flatMap((list) => {
+      const [code] = list.split('\n')
+      const terms = matches(list, /^\* ([^:]+):/gm).join()
+      return matches(terms, /`([^`]+)`/g).map((reason) => `${code} ${reason}`)
+    })
     expect(documented.sort()).toEqual(sorted([...namesOf('reasons'), 'CALLER_REFUSED cast-*']))
   })
 
