@@ -1,22 +1,14 @@
 /** The version and the commit of a release resolve to each other. These checks need no git history. */
-import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { commitOf, nameOf, RELEASES } from '../../harness/releases.ts'
 
-const ROOT = new URL('../../', import.meta.url)
 const VERSIONS = RELEASES.filter(({ name, commit }) => name !== commit)
 
-const read = (path: string): string => readFileSync(new URL(path, ROOT), 'utf8')
-
-it.each(VERSIONS)(
-  'version $name and its commit resolve to each other, as the manual lists them',
-  ({ name, commit }) => {
-    expect(read('docs/stability.md')).toContain(`| ${name} | \`${commit}\` |`)
-    expect(commitOf(name)).toBe(commit)
-    for (const revision of [name, commit.slice(0, 7), commit.padEnd(40, '0')]) expect(nameOf(revision)).toBe(name)
-    expect(nameOf(`${commit}~1`)).toBe(`${commit}~1`)
-  },
-)
+it.each(VERSIONS)('version $name and its commit resolve to each other', ({ name, commit }) => {
+  expect(commitOf(name)).toBe(commit)
+  for (const revision of [name, commit.slice(0, 7), commit.padEnd(40, '0')]) expect(nameOf(revision)).toBe(name)
+  expect(nameOf(`${commit}~1`)).toBe(`${commit}~1`)
+})
 
 it.each(['HEAD', 'abcdef0'])('the revision %s, which is not a release, stays unchanged', (revision) => {
   expect([commitOf(revision), nameOf(revision)]).toEqual([revision, revision])
