@@ -58,9 +58,7 @@ async function startHost(options: NodeOptions): Promise<ShoalNode> {
 
 describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
   const version = /\d+\.\d+\.\d+/.exec(spawnSync(command, ['--version'], { encoding: 'utf8' }).stdout ?? '')?.[0]
-  const isOldBun = name === 'Bun' && version?.localeCompare('1.2.23', 'en', { numeric: true }) === -1
   const test = it.skipIf(version === undefined)
-  const testWithTls = it.skipIf(version === undefined || isOldBun)
 
   async function launch(options: NodeOptions): Promise<{ child: ChildProcess; printed: Record<string, string> }> {
     const all = { cluster: nodes.cluster, name: 'guest', bind: '127.0.0.1:0', ...options }
@@ -114,7 +112,7 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
 
   test('a node calls, serves, streams, publishes, reports metrics and shuts down', () => expectWorkingNode({}, {}))
 
-  testWithTls('a node does the same with keys and rpc.tls', () =>
+  test('a node does the same with keys and rpc.tls', () =>
     expectWorkingNode({ keys, rpc: { tls: tlsOf('host') } }, { keys, rpc: { tls: tlsOf('guest') } }),
   )
 
@@ -123,21 +121,21 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
     expect((await launch({ keys })).printed).toEqual({ code: 'INVALID_OPTION', message })
   })
 
-  testWithTls('a node refuses a caller whose certificate is from another CA', async () => {
+  test('a node refuses a caller whose certificate is from another CA', async () => {
     const other = new CertificateAuthority('other')
     const host = await startHost({ rpc: { tls: { ...other.issue({ names: ['host'] }), ca: [other.ca, root.ca] } } })
     await joinGuest(host, { rpc: { tls: tlsOf('guest') } })
     await expect(host.callCb('guest', 'echo', [1], PATIENT)).rejects.toThrow('your certificate is not accepted')
   })
 
-  testWithTls('a node refuses a caller whose CA is trusted by the runtime but is not in ca', async () => {
+  test('a node refuses a caller whose CA is trusted by the runtime but is not in ca', async () => {
     const tls = { ...systemCa.issue({ names: ['host'] }), ca: [systemCa.ca, root.ca] }
     const host = await startHost({ rpc: { tls } })
     await joinGuest(host, { rpc: { tls: tlsOf('guest') } })
     await expect(host.callCb('guest', 'echo', [1], PATIENT)).rejects.toThrow('your certificate is not accepted')
   })
 
-  testWithTls('a node does not call a node whose CA is trusted by the runtime but is not in ca', async () => {
+  test('a node does not call a node whose CA is trusted by the runtime but is not in ca', async () => {
     const host = await startHost({ rpc: { tls: tlsOf('host') } })
     await joinGuest(host, { rpc: { tls: tlsOf('guest') } })
     const tls = { ...systemCa.issue({ names: ['other'] }), ca: [systemCa.ca, root.ca] }
@@ -146,7 +144,7 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
     expect(await host.callCb('guest', 'callHost', [1, 'other'], PATIENT)).toMatch('its certificate is not accepted')
   })
 
-  testWithTls('a node accepts a peer with the same intermediate CA, although ca has only the root', async () => {
+  test('a node accepts a peer with the same intermediate CA, although ca has only the root', async () => {
     const intermediate = new CertificateAuthority('intermediate', root)
     const chainOf = (node: string): RpcTlsOptions => {
       const issued = intermediate.issue({ names: [node] })
@@ -157,7 +155,7 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
     expect(await host.callCb('guest', 'callHost', [1], PATIENT)).toBe(1)
   })
 
-  testWithTls.for([
+  test.for([
     { hasIntermediate: true, refusal: 'your certificate is revoked' },
     { hasIntermediate: false, refusal: name === 'Bun' ? 'ca must also contain' : 'your certificate is revoked' },
   ])(
@@ -174,7 +172,7 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
     },
   )
 
-  testWithTls('setTls replaces the certificates, or throws where the runtime would ignore them', async () => {
+  test('setTls replaces the certificates, or throws where the runtime would ignore them', async () => {
     const host = await startHost({ rpc: { tls: tlsOf('host') } })
     await joinGuest(host, { rpc: { tls: tlsOf('guest') } })
     const next = new CertificateAuthority('next')
