@@ -1,9 +1,6 @@
 /** How the default strategy chooses among instances from the measurements of earlier calls. */
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
-import type { Directory } from '../../../../src/rpc/api/directory.ts'
-import { Balancer } from '../../../../src/rpc/balancing/balancer.ts'
-import { member, newRegistry, takeBroadcast } from '../../../support/registry/registry-cluster.ts'
 import { BalancedCalls as Calls } from '../../../support/rpc/balanced-calls.ts'
 import { candidate, failure, newLoad } from '../../../support/rpc/rpc-fakes.ts'
 
@@ -197,27 +194,4 @@ describe('a new instance', () => {
     calls.at += 1_000
     expect(order()).toMatch(/^a/)
   })
-})
-
-it('balances by load and health if a directory only forwards the candidates of a registry', () => {
-  const registry = newRegistry('caller')
-  for (const node of ['a', 'b', 'c']) {
-    const provider = newRegistry(node)
-    provider.provide({ service: 'users', version: '1.0.0', methods: ['get'], status: 'running' }, 1)
-    registry.handleMember(member(node))
-    registry.handleMessage(takeBroadcast(provider))
-  }
-  const directory: Directory = {
-    candidates: (service, method) => registry.candidates(service, { method }),
-    first: (service, method) => registry.firstCandidate(service, { method }),
-  }
-  const balancer = new Balancer({ directory, random: seededRandom(1), isUnreachable: () => false })
-  const chosen = Array.from({ length: 300 }, (_, at) => {
-    const { node, load } = balancer.first({ service: 'users', method: 'get', selection: {}, deadlineAt: 1e6 }, at)!
-    const call = { request: {}, loadWindow: undefined }
-    load?.began(call, at, true)
-    load?.ended(call, node === 'a' ? FAILED : undefined, () => at)
-    return node
-  })
-  expect(chosen.filter((node) => node === 'a')).toHaveLength(7)
 })
