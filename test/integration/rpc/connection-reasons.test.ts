@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.ts'
-import { reasonOfRefusedHello } from '../../../src/rpc/channel/caller/requests.ts'
+import { readRefusedHello } from '../../../src/rpc/channel/caller/requests.ts'
 import { resolveCodec } from '../../../src/rpc/codec/codec.ts'
 import { detailsToPayload } from '../../../src/rpc/codec/remote-payload.ts'
 import { CertificateSecurity } from '../../../src/rpc/tls/certificate-security.ts'
@@ -68,7 +68,7 @@ describe('the error frame that refuses a hello', () => {
     encodeErrorHead(writer, { code: 'UNREACHABLE', executed: 'no', message })
     const payload = reason === undefined ? [] : detailsToPayload(codec, { reason }, 1_024)
     const bytes = Uint8Array.from([...writer.bytes.subarray(0, writer.length), ...payload])
-    return reasonOfRefusedHello({ bytes, start: 0, end: bytes.length }, codec)
+    return readRefusedHello({ bytes, start: 0, end: bytes.length }, codec).reason
   }
 
   it('is classified by its reason, whatever the message says', () => {

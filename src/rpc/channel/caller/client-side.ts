@@ -32,11 +32,10 @@ import type { Dial, Link, LinkError, LinkHandler } from '../socket.ts'
 import type { AttemptHolder, RemoteAttempt } from './attempt.ts'
 import { Liveness, type LivenessOptions, type LivenessOwner } from './liveness.ts'
 import {
-  nameInRefusedHello,
   type RequestRefusal,
   RequestWriter,
+  readRefusedHello,
   readWelcome,
-  reasonOfRefusedHello,
   requestRefusal,
   writeHello,
 } from './requests.ts'
@@ -131,7 +130,7 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   wasReady = false
   #isLeaving = false
   /** Why this side ended the connection. */
-  #end: { readonly code: CallErrorCode; readonly message: string; readonly reason?: string | undefined } | undefined
+  #end: RequestRefusal | undefined
   /** When the last call was sent. The timestamps start as numbers, so that V8 does not allocate on each update. */
   lastUsedAt = 0
   /** True while new calls wait for the pong that revalidates the connection. */
@@ -377,14 +376,13 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
 
   #describeLoss(error: LinkError | undefined): Pick<ConnectionEnd, 'message' | 'reason'> {
     const { node } = this.#options.target
-    if (this.wasReady)
-      return { message: `the connection to ${node} was lost: ${error?.message ?? 'the peer closed it'}` }
+    const cause = error?.message ?? 'the peer closed it'
+    if (this.wasReady) return { message: `the connection to ${node} was lost: ${cause}` }
     const isRefusal = error === undefined || error.code === 'ECONNRESET'
     const hint = isRefusal
       ? "; the connection closed during the handshake: the peer may be shutting down, may have run out of file descriptors, or may have other settings for 'keys' or 'rpc.tls'"
       : ''
     const reason = error?.reason ?? (isRefusal ? 'handshake-closed' : undefined)
-    const cause = error?.message ?? 'the peer closed it'
     return { message: `no connection to ${node || 'the node'}: ${cause}${hint}`, reason }
   }
 
@@ -447,15 +445,11 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
   }
 
   handleFirstFrame(kind: number, body: Span): boolean {
+    if (kind === FrameKind.error) return this.#handleRefusedHello(body)
     const welcome = readWelcome(kind, body, this.#options.target)
     if ('reason' in welcome) {
-      if (kind === FrameKind.error && this.#options.target.node === '')
-        this.#options.onStatedName?.(nameInRefusedHello(body, this.#options.codec))
       this.#options.counters.add(welcome.reason)
-      this.destroyWith(
-        welcome.message,
-        kind === FrameKind.error ? reasonOfRefusedHello(body, this.#options.codec) : welcome.reason,
-      )
+      this.destroyWith(welcome.message, welcome.reason)
       return false
     }
     this.#frameBytesMax = welcome.frameBytesMax
@@ -465,6 +459,15 @@ export class ClientSide implements ChannelSide<RemoteAttempt>, LinkHandler, Atte
     // The callee may send its last replies and its going-away frame, and exit, while this process is blocked.
     this.#link.keepUnreadInput?.()
     return true
+  }
+
+  #handleRefusedHello(body: Span): false {
+    const { node } = this.#options.target
+    const { why, reason, statedName } = readRefusedHello(body, this.#options.codec)
+    if (node === '') this.#options.onStatedName?.(statedName)
+    this.#options.counters.add('hello-refused')
+    this.destroyWith(`${node || 'the node'} refused the connection: ${why}`, reason)
+    return false
   }
 
   handleMessage(kind: number, id: number, body: Span): boolean {

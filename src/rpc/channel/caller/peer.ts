@@ -38,6 +38,7 @@ import {
   type ConnectionStats,
 } from './client-side.ts'
 import { AnswerTimes } from './liveness.ts'
+import type { RequestRefusal } from './requests.ts'
 
 export interface PeerTarget {
   readonly node: string
@@ -68,12 +69,6 @@ export interface PeerStats extends PeerTarget {
   /** Failed dials since the last successful one. */
   readonly failures: number
   readonly connections: readonly ConnectionStats[]
-}
-
-interface DialProblem {
-  readonly code: 'UNREACHABLE' | 'OVERLOADED' | 'CLOSED'
-  readonly message: string
-  readonly reason?: string | undefined
 }
 
 /**
@@ -117,7 +112,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   readonly #unneeded = new WeakSet<ClientSide>()
   #failures = 0
   #retryAt = Number.NEGATIVE_INFINITY
-  #lastFailure: Omit<DialProblem, 'code'> = { message: '' }
+  #lastFailure: Omit<RequestRefusal, 'code'> = { message: '' }
 
   constructor(options: PeerOptions) {
     this.#options = options
@@ -444,7 +439,7 @@ export class Peer implements ClientOwner, AttemptHolder {
   }
 
   /** Starts a dial. Returns the reason if dialling is not possible now. */
-  #dial(now: number): DialProblem | undefined {
+  #dial(now: number): RequestRefusal | undefined {
     if (now < this.#retryAt) {
       const wait = Math.ceil(this.#retryAt - now)
       const message = `no connection to ${this.target.node}, the next attempt is in ${wait} ms; the last one failed: ${this.#lastFailure.message}`
@@ -494,7 +489,7 @@ export class Peer implements ClientOwner, AttemptHolder {
     attempt.failOver('UNREACHABLE', 'no', NO_ANSWER)
   }
 
-  #refuseWaiting({ code, message, reason }: DialProblem): void {
+  #refuseWaiting({ code, message, reason }: RequestRefusal): void {
     for (const attempt of [...this.#waiting]) if (this.#dequeue(attempt)) attempt.refuse(code, 'no', message, reason)
   }
 

@@ -30,7 +30,7 @@ const HEAD_BYTES_MAX = 8 + 2 * (2 + NAME_BYTES_MAX) + 8 + 1
 const HASH_BYTES = 4
 
 /** The code and message with which a refused call fails. */
-export type RequestRefusal = Pick<RpcError, 'code' | 'message'> & { readonly reason?: string }
+export type RequestRefusal = Pick<RpcError, 'code' | 'message'> & { readonly reason?: string | undefined }
 
 /** Why a request cannot be sent to a peer that reads frames of at most `frameBytesMax` bytes; `undefined` if it can. */
 export function requestRefusal(
@@ -123,12 +123,8 @@ export function writeHello(writer: FrameWriter, { identity, target, codec, limit
   writer.closeFrame(mark)
 }
 
-/** Checks the callee's first frame. The message of a refusal becomes the error message of the waiting calls. */
+/** Checks a first frame that is not an error. The message of a refusal becomes the error message of the waiting calls. */
 export function readWelcome(kind: number, body: Span, target: HandshakeOptions['target']): Welcome | Refusal<string> {
-  if (kind === FrameKind.error) {
-    const why = decodeErrorHead(body)?.head.message ?? 'no reason given'
-    return { reason: 'hello-refused', message: `${target.node || 'the node'} refused the connection: ${why}` }
-  }
   const welcome = kind === FrameKind.welcome ? decodeWelcome(body) : undefined
   if (!welcome?.node || welcome.protocol < PROTOCOL_MIN || welcome.protocol > PROTOCOL_MAX) {
     const message = `the process at the address of ${target.node || 'the node'} is not shoal, or is an incompatible version of shoal`
@@ -144,25 +140,29 @@ export function readWelcome(kind: number, body: Span, target: HandshakeOptions['
   return { reason: 'wrong-node', message }
 }
 
-/** The `reason` that calls get from the error frame with which a callee refused the hello. */
-export function reasonOfRefusedHello(body: Span, codec: PayloadCodec): string {
-  const decoded = decodeErrorHead(body)
-  if (decoded === undefined) return 'hello-refused'
-  const { head, payloadAt } = decoded
-  const sent = detailsFromPayload(codec, head.code, body.bytes.subarray(payloadAt, body.end))?.reason
-  const reason = sent ?? reasonOfRefusalText(head.message)
-  if (reason === 'tls-untrusted' || reason === 'tls-expired') return 'tls-own-certificate-rejected'
-  return reason?.startsWith('tls-') === true ? 'tls-refused' : 'hello-refused'
+interface RefusedHello {
+  /** The callee's explanation. */
+  readonly why: string
+  /** The `reason` of the calls that waited for the connection. */
+  readonly reason: string
+  /** The name that a callee states if the hello expects no name, or '' if it states none. */
+  readonly statedName: string
 }
 
-/** The name that a callee states when it refuses a hello that expects no name, or '' if it states none. */
-export function nameInRefusedHello(body: Span, codec: PayloadCodec): string {
+/** Reads the error frame with which a callee refused the hello. */
+export function readRefusedHello(body: Span, codec: PayloadCodec): RefusedHello {
   const decoded = decodeErrorHead(body)
-  if (decoded === undefined) return ''
-  const { head, payloadAt } = decoded
-  const { statedName } = detailsFromPayload(codec, head.code, body.bytes.subarray(payloadAt, body.end))
+  if (decoded === undefined) return { why: 'no reason given', reason: 'hello-refused', statedName: '' }
+  const { code, message: why } = decoded.head
+  const details = detailsFromPayload(codec, code, body.bytes.subarray(decoded.payloadAt, body.end))
   // The details are encoded with the callee's codec. If that fails on either side, only the text has the name.
-  return statedName ?? /^node name: this is '(.+?)', the caller expects '/s.exec(head.message)?.[1] ?? ''
+  const statedName = details.statedName ?? /^node name: this is '(.+?)', the caller expects '/s.exec(why)?.[1] ?? ''
+  return { why, reason: reasonForCalls(details.reason ?? reasonOfRefusalText(why)), statedName }
+}
+
+function reasonForCalls(calleeReason: string | undefined): string {
+  if (calleeReason === 'tls-untrusted' || calleeReason === 'tls-expired') return 'tls-own-certificate-rejected'
+  return calleeReason?.startsWith('tls-') === true ? 'tls-refused' : 'hello-refused'
 }
 
 /** The fallback for a refusal without readable details, as from a peer with another codec. */
