@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import { Reassembly } from '../../src/rpc/channel/reassembly.ts'
 import { FrameKind, FrameReader, MORE_FLAG } from '../../src/rpc/wire/frame.ts'
 import { ByteBudget } from '../../src/rpc/wire/memory.ts'
+import { ReceiveSlabs } from '../../src/rpc/wire/slabs.ts'
 import { ManualLink, writerTo } from '../support/rpc/session-pair.ts'
 import { TEST_SEED } from '../support/suite-size.ts'
 
@@ -48,7 +49,7 @@ it(`messages arrive intact and streams in order under any fragmentation and inte
         to.set(key, [...(to.get(key) ?? []), text(bytes)])
       }
       const budget = new ByteBudget(1e9)
-      const reassembly = new Reassembly({ frameBytesMax: 1e9, budget })
+      const reassembly = new Reassembly({ frameBytesMax: 1e9, budget, slabs: new ReceiveSlabs() })
       const reader = new FrameReader(
         {
           handleFrame(kind, id, body) {

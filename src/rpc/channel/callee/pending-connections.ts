@@ -98,14 +98,9 @@ export class RefusalReporter {
     this.#limiter = new FaultLimiter(options.now)
   }
 
-  add(refusal: Refusal, address: string): void {
-    this.#options.counters.add(refusal.reason)
-    this.report(refusal, address)
-  }
-
-  /** Reports a refusal that was already counted. */
-  report({ reason, message }: Refusal, address: string): void {
-    const { onFault } = this.#options
+  add({ reason, message }: Refusal, address: string): void {
+    const { counters, onFault } = this.#options
+    counters.add(reason)
     if (onFault === undefined || isExpected(reason)) return
     const count = this.#limiter.add(reason)
     if (count === undefined) return

@@ -50,7 +50,7 @@ export interface ServerOptions extends ChannelContext {
   readonly proof: ConnectionProof
   /** The scheduler that all incoming connections of the node share. */
   readonly turns: Pick<FairShareScheduler, 'open' | 'begin' | 'end'>
-  /** Reports a refused hello or one-way call, which was already counted. Not called for a refused TLS handshake. */
+  /** Counts and reports a refused hello or one-way call. Not called for a refused TLS handshake. */
   readonly onRefused: (refusal: Refusal, address: string) => void
   /** Requests a call of `sweep` by this time, because the connection is waiting for the caller or is closing. */
   readonly requestSweep: (at: number) => void
@@ -491,7 +491,6 @@ export class ServerSide implements ChannelSide<IncomingCall>, LinkHandler, CallS
   }
 
   #report(refusal: Refusal): void {
-    this.#options.counters.add(refusal.reason)
     this.#options.onRefused(refusal, this.#caller.address)
   }
 

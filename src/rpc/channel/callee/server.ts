@@ -4,7 +4,6 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { formatHostPort, type HostPort } from '../../../base/address.ts'
-import type { Counters } from '../../../base/counters.ts'
 import type { Deadlines } from '../../../base/deadlines.ts'
 import { ShoalError } from '../../../base/errors.ts'
 import { LinkedList, type ListNode } from '../../../base/linked-list.ts'
@@ -15,7 +14,7 @@ import { type PendingConnection, SecureAcceptor } from '../../tls/secure-accepto
 import { type ConnectionProof, NOTHING_PROVEN } from '../../wire/hello.ts'
 import { type ChannelContext, createChannelContext, type Transport } from '../channel.ts'
 import { type FairShare, FairShareScheduler } from '../fair-share.ts'
-import { readAccepted, readTlsRecords, SocketLink } from '../socket.ts'
+import { readAccepted, readTlsRecords, SocketLink, TCP_OPTIONS } from '../socket.ts'
 import { SweepTimer } from '../sweep-timer.ts'
 import { awaitHello, RefusalReporter } from './pending-connections.ts'
 import { type AcceptedStats, type ServerOptions, ServerSide } from './server-side.ts'
@@ -41,14 +40,11 @@ export interface RpcServerStats {
   readonly drops: Readonly<Record<string, number>>
 }
 
-const KEEP_ALIVE_MS = 30_000
-
 export class RpcServer {
   /** Set when a node connects, because idle connections do not stay open. Reset it after a change of address. */
   wasReached = false
   readonly #options: RpcServerOptions
   readonly #context: ChannelContext
-  readonly #counters: Counters
   readonly #scheduler: FairShareScheduler
   readonly #ownShare: FairShare
   /** Connections that have not sent their hello yet, oldest first. */
@@ -71,7 +67,6 @@ export class RpcServer {
     this.#sweeper = new SweepTimer({ clock, sweep: () => this.#sweep() })
     this.#context = createChannelContext({ clock, identity, limits, codec, memory, flusher }, this.#sweeper)
     const { counters, now } = this.#context
-    this.#counters = counters
     this.#scheduler = new FairShareScheduler(clock, flusher)
     this.#ownShare = this.#scheduler.open()
     this.#refusals = new RefusalReporter({ counters, now, onFault })
@@ -80,7 +75,7 @@ export class RpcServer {
     this.#server =
       options.sockets?.createServer(accept) ??
       this.#acceptor?.listener?.on('connection', accept) ??
-      createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }, accept)
+      createServer({ ...TCP_OPTIONS }, accept)
     // Once the server listens, an error means that one accept failed, for example for lack of file descriptors.
     this.#server.on('error', () => counters.add('accept-failed'))
   }
@@ -130,7 +125,7 @@ export class RpcServer {
       address: this.address,
       running: connections.reduce((sum, { running }) => sum + running, 0),
       connections,
-      drops: this.#counters.snapshot(),
+      drops: this.#context.counters.snapshot(),
     }
   }
 
@@ -211,7 +206,7 @@ export class RpcServer {
 
   #accept(socket: Socket): void {
     if (this.#closing !== undefined || !this.#makeRoom()) {
-      this.#counters.add('too-many-connections')
+      this.#context.counters.add('too-many-connections')
       // Without a listener an error of the socket would be thrown.
       socket.on('error', () => {})
       socket.destroy()
@@ -229,7 +224,7 @@ export class RpcServer {
       {
         pendingConnections: this.#pendingConnections,
         onHello: (bytes) => this.#serve(socket, proof, bytes),
-        onDropped: (reason) => this.#counters.add(reason),
+        onDropped: (reason) => this.#context.counters.add(reason),
       },
     )
   }
@@ -257,7 +252,7 @@ export class RpcServer {
       isMember,
       proof,
       turns: this.#scheduler,
-      onRefused: (refusal, address) => this.#refusals.report(refusal, address),
+      onRefused: (refusal, address) => this.#refusals.add(refusal, address),
       requestSweep: (at) => this.#sweeper.start(at),
       onClosed: () => this.#connectionClosed(entry),
     })
@@ -284,7 +279,7 @@ export class RpcServer {
       }
       this.#destroyPending(oldest)
     }
-    this.#counters.add('too-many-connections')
+    this.#context.counters.add('too-many-connections')
     return true
   }
 
@@ -328,7 +323,7 @@ export class RpcServer {
     for (const entry of this.#pendingConnections) {
       if (entry.value.proof === undefined || steadyAt < entry.value.deadlineAt) continue
       this.#destroyPending(entry)
-      this.#counters.add('hello-timeout')
+      this.#context.counters.add('hello-timeout')
     }
     let nextAt = Number.POSITIVE_INFINITY
     this.#areAllInUse = false

@@ -176,8 +176,8 @@ export class RemoteAttempt implements MeasuredCall {
   }
 
   /** Fails with a transport failure. The call then tries another instance, or this one again if there is no other. */
-  failOver(code: CallErrorCode, executed: Executed, message: string, reason?: string): void {
-    const fields = { executed, node: this.node, reason }
+  failOver(code: CallErrorCode, executed: Executed, message: string): void {
+    const fields = { executed, node: this.node }
     this.#owner.runBatched(() => this.fail(asTransportFailure(withoutStack(() => new RpcError(code, message, fields)))))
   }
 

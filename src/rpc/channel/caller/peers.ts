@@ -291,8 +291,6 @@ export class Peers implements AttemptOwner {
   }
 
   #createEvidenceReporter(target: CircuitTarget): (evidence: PeerEvidence) => void {
-    const { onEvidence } = this.#options
-    if (onEvidence === undefined) return () => {}
     let answeredAt = Number.NEGATIVE_INFINITY
     return (evidence) => {
       if (evidence === 'answered') {
@@ -300,7 +298,7 @@ export class Peers implements AttemptOwner {
         if (now - answeredAt < EVIDENCE_MS) return
         answeredAt = now
       }
-      onEvidence(target, evidence)
+      this.#options.onEvidence?.(target, evidence)
     }
   }
 
@@ -320,8 +318,7 @@ export class Peers implements AttemptOwner {
   }
 
   #connectionClosed(): void {
-    if (this.#closing === undefined && this.#onAllClosed === undefined) return
-    if (this.#connectionCount() === 0) this.#onAllClosed?.()
+    if (this.#onAllClosed !== undefined && this.#connectionCount() === 0) this.#onAllClosed()
   }
 
   #all(): Peer[] {

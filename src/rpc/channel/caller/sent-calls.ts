@@ -16,7 +16,7 @@ const SLOTS_MIN = 64
 export class PendingCalls<T extends Pick<RemoteAttempt, 'id' | 'deadlineAt'>> {
   readonly #sizeMax: number
   #slots: (T | undefined)[] = new Array<T | undefined>(SLOTS_MIN).fill(undefined)
-  #nextId = 1
+  #nextId: number
   size = 0
   /** A lower bound of all pending deadlines. */
   #earliestAt = Number.POSITIVE_INFINITY

@@ -8,6 +8,7 @@ import { Reassembly } from '../../../../src/rpc/channel/reassembly.ts'
 import { PlainCodec } from '../../../../src/rpc/codec/codec.ts'
 import { FrameKind, FrameReader, MORE_FLAG } from '../../../../src/rpc/wire/frame.ts'
 import { ByteBudget } from '../../../../src/rpc/wire/memory.ts'
+import { ReceiveSlabs } from '../../../../src/rpc/wire/slabs.ts'
 import { ManualLink, writerTo } from '../../../support/rpc/session-pair.ts'
 
 const span = (bytes: Uint8Array) => ({ bytes, start: 0, end: bytes.length })
@@ -179,7 +180,7 @@ describe('stream items', () => {
 describe('received fragments', () => {
   const reassembly = (frameBytesMax = 1_000_000, bytesMax = 10_000_000) => {
     const budget = new ByteBudget(bytesMax)
-    const parts = new Reassembly({ frameBytesMax, budget })
+    const parts = new Reassembly({ frameBytesMax, budget, slabs: new ReceiveSlabs() })
     const add = (id: number, bytes: Uint8Array, kind = FrameKind.request as number) =>
       parts.handle(kind | MORE_FLAG, id, span(bytes), () => true)
     const finish = (id: number, bytes: Uint8Array, kind = FrameKind.request as number) =>
@@ -215,8 +216,8 @@ describe('received fragments', () => {
 
   it('count toward the budget of the node, and are released with their connection', () => {
     const node = new ByteBudget(20_000)
-    const one = new Reassembly({ frameBytesMax: 1e6, budget: new ByteBudget(1e6, node) })
-    const other = new Reassembly({ frameBytesMax: 1e6, budget: new ByteBudget(1e6, node) })
+    const one = new Reassembly({ frameBytesMax: 1e6, budget: new ByteBudget(1e6, node), slabs: new ReceiveSlabs() })
+    const other = new Reassembly({ frameBytesMax: 1e6, budget: new ByteBudget(1e6, node), slabs: new ReceiveSlabs() })
     const add = (to: Reassembly) => to.handle(FrameKind.reply | MORE_FLAG, 1, span(filled(3_000)), () => true)
     expect([add(one), add(other)]).toEqual([undefined, 'too-many-bytes-held'])
     one.clear()
