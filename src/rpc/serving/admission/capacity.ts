@@ -58,11 +58,6 @@ export class MethodSlotsTable {
   }
 }
 
-/** A caller whose share of the slots is counted. */
-interface SlotUser {
-  at(load: Load): { count: number }
-}
-
 /** Counts the running and queued calls of a service, of a method with a fixed limit, or of the whole node. */
 export class Load {
   count = 0
@@ -75,12 +70,12 @@ export class Load {
   #queued = 0
   #idle: PromiseWithResolvers<void> | undefined
 
-  add(caller?: SlotUser): void {
+  add(caller?: CallerSlots): void {
     this.count++
     if (caller !== undefined) caller.at(this).count++
   }
 
-  remove(caller?: SlotUser): void {
+  remove(caller?: CallerSlots): void {
     this.count--
     if (caller !== undefined) caller.at(this).count--
     this.onFree?.()
