@@ -11,30 +11,28 @@ const NODES_SHOWN = 8
  * fix.
  */
 export function noInstances(call: Call, directory: Directory, now: number): RpcError {
+  return new RpcError('NO_INSTANCES', explain(call, directory, now), { executed: 'no' })
+}
+
+function explain(call: Call, directory: Directory, now: number): string {
   const { service, method, hostService } = call
   const selection = toleratePendingMeta(call.selection)
   const name = hostService ?? service
-  if (call.mayHaveRun && directory.candidates(name, method, selection, now).length > 0) {
-    const message = `${service}.${method} may have run and was not repeated, because no running instance declares it as idempotent`
-    return new RpcError('NO_INSTANCES', message, { executed: 'no' })
-  }
-  if (isWaitingForMeta(name, selection, directory, now)) {
-    const message = `the instance of '${name}' for this key has a large meta that 'where' reads, and that has not arrived yet; retry the call`
-    return new RpcError('NO_INSTANCES', message, { executed: 'no' })
-  }
+  if (call.mayHaveRun && directory.candidates(name, method, selection, now).length > 0)
+    return `${service}.${method} may have run and was not repeated, because no running instance declares it as idempotent`
+  if (isWaitingForMeta(name, selection, directory, now))
+    return `the instance of '${name}' for this key has a large meta that 'where' reads, and that has not arrived yet; retry the call`
   const ofVersions = versionProblem(name, selection, directory, now)
   if (selection.nodes === undefined && directory.hasWeightZero?.(name, selection) === true) {
     const fix = 'raise a weight with registration.setWeight, or name a node in the option nodes (--node in the CLI)'
     const message = `every instance of '${name}' that this call could use has weight 0; ${fix}`
-    return new RpcError('NO_INSTANCES', ofVersions === undefined ? message : `${message}; also, ${ofVersions}`, {
-      executed: 'no',
-    })
+    return ofVersions === undefined ? message : `${message}; also, ${ofVersions}`
   }
   const cause =
     selection.nodes === undefined ? (unlistedInstances(name, directory) ?? directory.whyAlone?.()) : undefined
   const causes = [rejectedByWhere(name, selection, directory, now), cause].filter((each) => each !== undefined)
   const advice = causes.join('; ') || (directory.whyMissing?.(name) ?? suggestedFix(selection))
-  return new RpcError('NO_INSTANCES', ofVersions ?? `${missing(name, selection)}; ${advice}`, { executed: 'no' })
+  return ofVersions ?? `${missing(name, selection)}; ${advice}`
 }
 
 /** A lookup without a method does not wait for a `meta`, so it finds the instances that a call with a key waits for. */

@@ -72,10 +72,9 @@ export class AttemptHistory {
   }
 
   /** Records the failure of one attempt. Any error other than an `RpcError` is a bug, and is rethrown. */
-  addAttempt(node: string, error: unknown): RpcError {
+  addAttempt(node: string, error: unknown): void {
     if (!isRpcError(error)) throw error
     this.#add({ node, code: error.code, executed: error.executed, message: error.message })
-    return error
   }
 
   /** Records the attempts of a failed retry round. */

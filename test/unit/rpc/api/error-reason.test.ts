@@ -53,7 +53,9 @@ it('a call that failed on several instances has the reason that its last attempt
   attempt.refuse('UNREACHABLE', 'no', 'the handshake failed', 'last')
   const history = new AttemptHistory({ service: 'users', method: 'get' })
   history.addAttempt('a', new RpcError('UNAUTHORIZED', 'not allowed', { executed: 'no', reason: 'first' }))
-  expect(history.finalError(history.addAttempt('b', await rpcErrorOf(answer))).reason).toBe('last')
+  const last = await rpcErrorOf(answer)
+  history.addAttempt('b', last)
+  expect(history.finalError(last).reason).toBe('last')
 })
 
 describe('the payload with the details of an error', () => {
