@@ -54,7 +54,7 @@ function queryParamsOf({ verb, converter, shared }: Route, query: string, ignore
   return paramsOf(kept, verb === 'GET' ? GET_QUERY : QUERY, converter.literalNames)
 }
 
-/** Refuses a parameter that the handler would never see. A misspelled filter could otherwise delete everything. */
+/** Refuses a parameter that the schema does not declare. A misspelled filter could otherwise delete everything. */
 function checkQueryNames(route: Route, query: string): void {
   for (const name of queryParamsOf(route, query).members?.keys() ?? [])
     if (route.isSingleValue || route.converter.isUnknownField(name))

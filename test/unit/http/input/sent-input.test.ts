@@ -116,6 +116,7 @@ describe('the query of a DELETE request', () => {
     ['a union', 'DELETE /', z.union([z.object({ id: z.int() }), Filter]), '/'],
     ['one path parameter', 'DELETE /:id', z.int(), '/7'],
     ['void', 'DELETE /', z.void(), '/'],
+    ['an object of arktype, which keeps other keys', 'DELETE /', type({ 'status?': 'string' }), '/'],
   ])('a route whose input is %s refuses an unknown parameter', async (_name, route, input, path) => {
     const { response, sent } = await send(route, input, `${path}?staus=old`)
     const detail = expect.stringMatching(/'staus' is unknown.*input schema/)
@@ -134,7 +135,10 @@ describe('the query of a DELETE request', () => {
     ['any parameter of a loose object', 'DELETE /', Filter.loose(), '?other=1'],
     ['any parameter of a record', 'DELETE /', z.record(z.string(), z.string()), '?other=1'],
     ['any parameter of a preprocessed input', 'DELETE /', z.preprocess((value) => value, Filter), '?other=1'],
-    ['any parameter of an arktype object', 'DELETE /', type({ 'status?': 'string' }), '?other=1'],
+    ['any parameter of an index signature of arktype', 'DELETE /', type({ '[string]': 'string' }), '?other=1'],
+    ['any parameter of any object of arktype', 'DELETE /', type('object'), '?other=1'],
+    ['any parameter of unknown of arktype', 'DELETE /', type('unknown'), '?other=1'],
+    ['a parameter that arktype lists', 'DELETE /', type({ 'status?': 'string.trim' }), '?status=old'],
     ['an unknown parameter of another HTTP method', 'POST /', Filter, '?other=1'],
   ])('a route accepts %s', async (_name, route, input, query) => {
     expect((await send(route, input, `/${query}`)).response.ok).toBe(true)
