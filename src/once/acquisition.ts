@@ -142,26 +142,25 @@ export class Acquisition {
     const [participants, claimedAt] = [roster.participants(), node.clock.now()]
     const { grants, replaced, conflict, arbiter, cause } = await this.#sendClaims(participants)
     reportTakeover(this.#parts, replaced, conflict)
-    const withdraw = (next: State): State => ({ name: 'withdrawing', grants, next })
 
     const isIsolated = conflict === undefined && roster.isIsolated(grants.length)
     // A suspected member soon responds again or is declared dead, so the time spent waiting for it does not count.
     if (!isIsolated || participants.some((name) => roster.member(name)?.isSuspect)) this.#connectedAt = clock.now()
-    if (conflict !== undefined)
-      return withdraw(
-        this.#mayBeWithdrawn(conflict)
-          ? { name: 'verifying', lease: conflict, arbiter }
-          : this.#afterConflict(conflict),
-      )
+    if (conflict !== undefined) {
+      if (this.#mayBeWithdrawn(conflict)) return withdraw(grants, { name: 'verifying', lease: conflict, arbiter })
+      return withdraw(grants, this.#afterConflict(conflict))
+    }
     if (isIsolated) {
-      if (clock.now() - this.#connectedAt < ISOLATION_LIMIT_MS) return withdraw(this.#backoff())
+      if (clock.now() - this.#connectedAt < ISOLATION_LIMIT_MS) return withdraw(grants, this.#backoff())
       const reason = `too few nodes that use shoal/once responded: ${cause?.message}`
-      return withdraw({ name: 'denied', kind: 'no-quorum', reason, cause })
+      return withdraw(grants, { name: 'denied', kind: 'no-quorum', reason, cause })
     }
     const reason = roster.whyNoQuorum(grants.length, options.quorum)
-    if (reason !== undefined) return withdraw({ name: 'denied', kind: 'no-quorum', reason, cause })
-    if (this.#parts.isDrained()) return withdraw(this.#yieldToOthers())
-    return isLeaving() || isAbandoned() ? withdraw({ name: 'claiming' }) : { name: 'confirming', grants, claimedAt }
+    if (reason !== undefined) return withdraw(grants, { name: 'denied', kind: 'no-quorum', reason, cause })
+    if (this.#parts.isDrained()) return withdraw(grants, this.#yieldToOthers())
+    return isLeaving() || isAbandoned()
+      ? withdraw(grants, { name: 'claiming' })
+      : { name: 'confirming', grants, claimedAt }
   }
 
   /** Stops at the first conflict. The next oldest participant stands in for an arbiter that fails with `cause`. */
@@ -193,29 +192,24 @@ export class Acquisition {
     const conflict = replies.find(isConflict)
     if (conflict !== undefined) {
       // The next round of claims verifies a lease that may be withdrawn.
-      const next = this.#mayBeWithdrawn(conflict) ? this.#backoff() : this.#afterConflict(conflict)
-      return { name: 'withdrawing', grants, next }
+      return withdraw(grants, this.#mayBeWithdrawn(conflict) ? this.#backoff() : this.#afterConflict(conflict))
     }
     const noQuorum = options.quorum === undefined ? undefined : roster.whyNoQuorum(countGrants(replies), options.quorum)
     if (noQuorum !== undefined) {
       const cause = replies.find((reply) => reply instanceof Error)
-      return { name: 'withdrawing', grants, next: { name: 'denied', kind: 'no-quorum', reason: noQuorum, cause } }
+      return withdraw(grants, { name: 'denied', kind: 'no-quorum', reason: noQuorum, cause })
     }
     // The arbiters may have been replaced while this process was frozen. New claims wait until it knows the new ones.
     if (isOutdated && roster.isIsolated(countGrants(replies))) {
       this.#wasOutdated = true
-      return { name: 'withdrawing', grants, next: this.#backoff() }
+      return withdraw(grants, this.#backoff())
     }
     // Without `retry`, competitors that saw the confirmed lease have given up. The work therefore starts even if this
     // node has just begun to leave, and a run that is skipped must be reported.
     const mustLeave = options.retry ? isLeaving() : hasLeft()
     if (!mustLeave && !isAbandoned()) return { name: 'acquired', run: startRun(grants, sentAt) }
     const [kind, reason] = mustLeave ? (['leaving', LEAVING] as const) : (['too-late', TOO_LATE] as const)
-    return {
-      name: 'withdrawing',
-      grants,
-      next: options.retry ? { name: 'cancelled' } : { name: 'denied', kind, reason },
-    }
+    return withdraw(grants, options.retry ? { name: 'cancelled' } : { name: 'denied', kind, reason })
   }
 
   /**
@@ -323,4 +317,8 @@ export class Acquisition {
     const rank = 1 + (this.#parts.roster.ownRank() % 20)
     return { name: 'waiting', ms: Math.min(POLL_MS, 5 * rank * this.#round) }
   }
+}
+
+function withdraw(grants: readonly string[], next: State): State {
+  return { name: 'withdrawing', grants, next }
 }

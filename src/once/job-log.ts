@@ -247,16 +247,15 @@ export class JobLog {
     if (this.#nameOf(ownName) !== ownName) this.#forgetGoneJob(now)
     const name = this.#nameOf(ownName)
     const activeAt = Math.min(at, now)
-    const job = this.#jobs.get(name) ?? {
+    const job = this.#jobs.getOrInsertComputed(name, () => ({
       newest: new Map(),
       outcomes: noOutcomes(),
       missed: 0,
       activeAt,
       longestPauseMs: 0,
-    }
+    }))
     job.longestPauseMs = Math.max(job.longestPauseMs, activeAt - job.activeAt)
     job.activeAt = Math.max(job.activeAt, activeAt)
-    this.#jobs.set(name, job)
     return job
   }
 }

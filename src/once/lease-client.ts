@@ -103,8 +103,12 @@ export class LeaseClient {
    * Sends a final lease. Resolves once each arbiter has replied or timed out. Live arbiters that did not reply are
    * retried in the background, with exponential backoff.
    */
-  release(arbiters: readonly string[], lease: Lease): Promise<void> {
-    return this.#sendWithRetries(arbiters, lease, TICK_MS)
+  async release(arbiters: readonly string[], lease: Lease, backoffMs: number = TICK_MS): Promise<void> {
+    const { clock, roster } = this.#parts
+    const replies = await this.sendToAll(arbiters, lease)
+    const missing = arbiters.filter((name, index) => replies[index] instanceof Error && roster.member(name))
+    if (missing.length === 0 || backoffMs > RUNNING_TTL_MS) return
+    void clock.sleep(backoffMs).then((isOpen) => (isOpen ? this.release(missing, lease, 2 * backoffMs) : undefined))
   }
 
   /** Frees an ID whose work has not started. An arbiter may miss that, so a withdrawn confirmation is remembered. */
@@ -131,16 +135,6 @@ export class LeaseClient {
     const defaultMs = roster.member(name)?.isSuspect === false ? REPLY_TIMEOUT_MS : SUSPECT_REPLY_TIMEOUT_MS
     const options = { nodes: [name], timeout: timeoutMs ?? defaultMs, idempotent: true }
     return await node.callCb(ONCE_SERVICE, method, [argument], options)
-  }
-
-  async #sendWithRetries(arbiters: readonly string[], lease: Lease, backoffMs: number): Promise<void> {
-    const { clock, roster } = this.#parts
-    const replies = await this.sendToAll(arbiters, lease)
-    const missing = arbiters.filter((name, index) => replies[index] instanceof Error && roster.member(name))
-    if (missing.length === 0 || backoffMs > RUNNING_TTL_MS) return
-    void clock
-      .sleep(backoffMs)
-      .then((isOpen) => (isOpen ? this.#sendWithRetries(missing, lease, 2 * backoffMs) : undefined))
   }
 
   #createLease(owner: LeaseOwner, phase: Lease['phase'], keepMs: number): Lease {

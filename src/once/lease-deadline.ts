@@ -8,7 +8,6 @@ import type { NodeClock } from '../index.ts'
 export class LeaseDeadline {
   readonly #clock: NodeClock
   readonly #leaseMs: number
-  readonly #cancelled = new AbortController()
   #expiresAt: number
 
   constructor(clock: NodeClock, leaseMs: number, sentAt: number) {
@@ -26,20 +25,16 @@ export class LeaseDeadline {
     if (!this.hasPassed()) this.#expiresAt = sentAt + this.#leaseMs
   }
 
-  cancel(): void {
-    this.#cancelled.abort()
-  }
-
   /**
-   * Calls `abort` when the deadline passes. After a stall, the work's own timers can fire before the timer of the
-   * deadline. Reading `signal.aborted` and calling `signal.throwIfAborted()` therefore check the deadline too, so that
-   * the work does not start another step with an expired lease.
+   * Calls `abort` when the deadline passes, and stops its timer once the lease is `released`. After a stall, the work's
+   * own timers can fire before the timer of the deadline. Reading `signal.aborted` and calling `signal.throwIfAborted()`
+   * therefore check the deadline too, so that the work does not start another step with an expired lease.
    */
-  async enforce(signal: AbortSignal, abort: () => void): Promise<void> {
+  async enforce(signal: AbortSignal, released: AbortSignal, abort: () => void): Promise<void> {
     abortOnRead(signal, () => this.hasPassed(), abort)
     while (!signal.aborted) {
       const remainingMs = Math.max(1, this.#expiresAt - this.#clock.now())
-      if (!(await this.#clock.sleep(remainingMs, { signal: this.#cancelled.signal }))) return
+      if (!(await this.#clock.sleep(remainingMs, { signal: released }))) return
     }
   }
 }

@@ -37,8 +37,8 @@ export class Run {
   readonly released: Promise<Lease> = this.#finalLease.promise
   readonly #parts: RunParts
   readonly #controller = new AbortController()
-  /** Cancels the renewal timer, which would keep a finished run in memory. */
-  readonly #renewals = new AbortController()
+  /** Cancels the timers of the renewals and of the deadline, which would keep a finished run in memory. */
+  readonly #timers = new AbortController()
   /** Every node that may have stored this lease, and must therefore be notified of its release. */
   readonly #arbiters: Set<string>
   /** In `aborting`, the work has been asked to stop but has not returned. */
@@ -57,7 +57,8 @@ export class Run {
     this.#arbiters = new Set(grants)
     const { leaseMs } = parts.options
     this.#deadline = leaseMs === undefined ? undefined : new LeaseDeadline(parts.node.clock, leaseMs, sentAt)
-    void this.#deadline?.enforce(this.signal, () => this.abort(`the lease was not renewed for ${leaseMs} ms`))
+    const expire = (): void => this.abort(`the lease was not renewed for ${leaseMs} ms`)
+    void this.#deadline?.enforce(this.signal, this.#timers.signal, expire)
     void this.#renewWhileRunning()
   }
 
@@ -120,8 +121,7 @@ export class Run {
 
   async #release(lease: Lease): Promise<void> {
     const { client, roster } = this.#parts
-    this.#deadline?.cancel()
-    this.#renewals.abort('released')
+    this.#timers.abort('released')
     const arbiters = new Set([...this.#arbiters, ...roster.arbiters()])
     await detached(() => client.release([...arbiters], lease))
     this.#state = 'released'
@@ -148,7 +148,7 @@ export class Run {
     const { retry, quorum = 0 } = options
     let failures = 0
     const intervalMs = retry ? RETRY_RENEWAL_INTERVAL_MS : RENEWAL_INTERVAL_MS
-    while ((await clock.sleep(intervalMs, this.#renewals.signal)) && this.#shouldRenew()) {
+    while ((await clock.sleep(intervalMs, this.#timers.signal)) && this.#shouldRenew()) {
       const arbiters = roster.voters(quorum)
       for (const arbiter of arbiters) this.#arbiters.add(arbiter)
       const sentAt = node.clock.now()
