@@ -34,7 +34,8 @@ export function missingSets(
   return sets
 }
 
-function isNewer(records: NodeRecords, known: DigestEntry | undefined): boolean {
+/** Whether a peer that has `known` lacks some of these records. */
+export function isNewer(records: NodeRecords, known: DigestEntry | undefined): boolean {
   if (known === undefined) return true
   return records.bootId === known.bootId ? records.rev > known.rev : records.bootId > known.bootId
 }

@@ -16,7 +16,7 @@ import {
   RoundRobinCounters,
   type SelectionContext,
   type SelectionWish,
-  selectInstances,
+  shortlist,
 } from './view/selection.ts'
 import { ShortlistCache } from './view/shortlist-cache.ts'
 
@@ -47,7 +47,8 @@ export class InstanceSelector {
   }
 
   instances(service: string): Instance[] {
-    return selectInstances(this.#view.index.of(service).values(), {}, this.#context)
+    const list = shortlist([...this.#view.index.of(service).values()], {}, this.#view.suspects)
+    return [...orderByPolicy(list, {}, this.#context)]
   }
 
   /** See `Registry.candidates`. */

@@ -61,10 +61,8 @@ export class Watch implements ServiceWatch {
     this.#phase = 'live'
     for (const instance of this.#source.getInstances(this.#service)) this.#queue.offer({ type: 'up', instance })
     this.#signal?.addEventListener('abort', this.#end, { once: true })
-    const unsubscribe = this.#source.subscribe((event) => this.#handle(event))
-    // A closed source ends the watch within `subscribe`.
-    if (this.#hasEnded()) unsubscribe()
-    else this.#unsubscribe = unsubscribe
+    // A closed source ends the watch within `subscribe`, and keeps no listener.
+    this.#unsubscribe = this.#source.subscribe((event) => this.#handle(event))
   }
 
   #finish(): void {
@@ -73,10 +71,6 @@ export class Watch implements ServiceWatch {
     this.#unsubscribe = undefined
     this.#signal?.removeEventListener('abort', this.#end)
     for (const resolve of this.#waiters.splice(0)) resolve(DONE)
-  }
-
-  #hasEnded(): boolean {
-    return this.#phase === 'ended'
   }
 
   #handle(event: RegistryEvent | undefined): void {

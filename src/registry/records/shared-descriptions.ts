@@ -39,7 +39,7 @@ export class ReferenceEncoder {
    */
   encode(record: RegistryRecord): unknown[] | undefined {
     const index = this.#count++
-    const keys = keysOf(record)
+    const keys = keysByRecord.getOrInsertComputed(record, keysOf)
     const earlier = this.#descriptions.get(keys.description)
     if (earlier === undefined) {
       this.#descriptions.set(keys.description, { index, indexByMeta: new Map([[keys.meta, index]]) })
@@ -56,15 +56,11 @@ export class ReferenceEncoder {
 
 /** Different values have different JSON here, because `copyPlainData` admits nothing that JSON would drop or convert. */
 function keysOf(record: RegistryRecord): Keys {
-  const cached = keysByRecord.get(record)
-  if (cached !== undefined) return cached
   const { service, version, status, reason, methods, metaRef } = record
   // A contract without options differs from no contract.
   const announced = record.announced === undefined ? null : announcedFields(record)
-  const keys = {
+  return {
     description: JSON.stringify([service, version, status, reason, methods, metaRef?.hash, metaRef?.bytes, announced]),
     meta: JSON.stringify(metaWithWeight(record)),
   }
-  keysByRecord.set(record, keys)
-  return keys
 }

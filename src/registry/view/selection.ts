@@ -71,16 +71,6 @@ export function splitByZone<T extends { readonly zone?: string | undefined }>(
   return near.length === 0 || far.length === 0 ? undefined : { near, far }
 }
 
-/** The instances that pass the filters, in order, as a new array. Throws INVALID_ARGUMENT if `where` throws. */
-export function selectInstances(
-  instances: Iterable<Instance>,
-  criteria: SelectionWish,
-  context: SelectionContext,
-): Instance[] {
-  const listed = Array.from(instances)
-  return [...orderByPolicy(shortlist(listed, criteria, context.suspects), criteria, context)]
-}
-
 /**
  * Filters the instances and groups them. For `round-robin` and `key`, each group is sorted by node name. `withoutMethod`
  * has the instances that pass the filters but were left out because they lack the method. Throws INVALID_ARGUMENT if

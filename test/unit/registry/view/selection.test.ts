@@ -4,11 +4,11 @@ import type { Instance } from '../../../../src/registry/records/record.ts'
 import {
   firstByPolicy,
   hashOfKey,
+  orderByPolicy,
   RoundRobinCounters,
   rendezvousWeight,
   type SelectionContext,
   type SelectionWish,
-  selectInstances,
   shortlist,
 } from '../../../../src/registry/view/selection.ts'
 
@@ -46,7 +46,7 @@ function select(
     rttMs: () => undefined,
     ...changes,
   }
-  return selectInstances(instances, criteria, context).map(({ node }) => node)
+  return orderByPolicy(shortlist(instances, criteria, context.suspects), criteria, context).map(({ node }) => node)
 }
 
 describe('the fast path for the first instance', () => {
