@@ -3,6 +3,7 @@
  * health as JSON. The optional `/metrics` responds in the Prometheus text format. Connections, request time and header
  * size are limited. `node:http` is loaded only if the endpoint is used.
  */
+import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { formatHostPort, type HostPort } from '../base/address.ts'
 import { bindFirstFree, type HostPortRange } from '../base/port-range.ts'
@@ -37,23 +38,18 @@ export class HealthEndpoint {
     return bindFirstFree('health.bind', range, (address) => HealthEndpoint.#listen(address))
   }
 
-  static #listen(address: HostPort): Promise<HealthEndpoint> {
+  static async #listen(address: HostPort): Promise<HealthEndpoint> {
     const { createServer } = process.getBuiltinModule('node:http')
-    return new Promise((resolve, reject) => {
-      const server = createServer({
-        maxHeaderSize: HEADER_BYTES_MAX,
-        requestTimeout: REQUEST_TIMEOUT_MS,
-        headersTimeout: REQUEST_TIMEOUT_MS,
-        keepAliveTimeout: REQUEST_TIMEOUT_MS,
-        connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
-      })
-      server.maxConnections = CONNECTIONS_MAX
-      server.once('error', reject)
-      server.listen({ ...address, exclusive: true }, () => {
-        server.removeListener('error', reject)
-        resolve(new HealthEndpoint(server, address))
-      })
+    const server = createServer({
+      maxHeaderSize: HEADER_BYTES_MAX,
+      requestTimeout: REQUEST_TIMEOUT_MS,
+      headersTimeout: REQUEST_TIMEOUT_MS,
+      keepAliveTimeout: REQUEST_TIMEOUT_MS,
+      connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
     })
+    server.maxConnections = CONNECTIONS_MAX
+    await once(server.listen({ ...address, exclusive: true }), 'listening')
+    return new HealthEndpoint(server, address)
   }
 
   /** Connects the endpoint to the started node. If `metrics` is undefined, `/metrics` responds with 404. */

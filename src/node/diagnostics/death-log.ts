@@ -8,11 +8,10 @@ import { BoundedMap } from '../../base/bounded-map.ts'
 import type { Clock } from '../../base/clock.ts'
 import { type MemberEvent, type Membership, TAG_BOOT_ID } from '../../membership/index.ts'
 import { type Registry, type RegistryEvent, timeOfBootId } from '../../registry/index.ts'
-import { RECENT_MS } from './retention.ts'
+import { MINUTE_MS, RECENT_MS, withAges } from './retention.ts'
 
 /** The size limit of each table. The oldest entry is evicted first. */
 const ENTRIES_MAX = 200
-const MINUTE_MS = 60_000
 /**
  * An instance that stops within this time of its node's death died with the node. Both events normally fire in the same
  * tick.
@@ -105,22 +104,17 @@ export class DeathLog {
   }
 
   deaths(): Death[] {
-    const now = this.#sources.clock.monotonicMs()
-    return Array.from(this.#deaths.values(), ({ at, ...death }) => ({ ...death, agoMs: now - at }))
+    return withAges(this.#deaths.values(), this.#sources.clock.monotonicMs())
   }
 
   /** Returns the recent crashes, oldest first. Unlike `deaths`, it has an entry for each crash of a node. */
   crashes(): Crash[] {
-    const now = this.#sources.clock.monotonicMs()
-    const recent = [...this.#crashes.values()].filter(({ at }) => now - at < RECENT_MS)
-    return recent.map(({ at, ...crash }) => ({ ...crash, agoMs: now - at }))
+    return withAges(this.#crashes.values(), this.#sources.clock.monotonicMs(), RECENT_MS)
   }
 
   /** Returns the members that have left in the last minute. */
   leaves(): Leave[] {
-    const now = this.#sources.clock.monotonicMs()
-    const leaves = Array.from(this.#leaves.values(), ({ node, at }) => ({ node, agoMs: now - at }))
-    return leaves.filter(({ agoMs }) => agoMs < MINUTE_MS)
+    return withAges(this.#leaves.values(), this.#sources.clock.monotonicMs(), MINUTE_MS)
   }
 
   /** Returns the instances that died with their node, and all other instances that stopped in the last minute. */

@@ -15,7 +15,7 @@ export class StartupFaultBuffer {
   #buffered: Error[] | undefined = []
 
   /** `onEarly` is called right away for each fault of the starting node. */
-  constructor(emit: (error: Error) => void, clock: Clock, onEarly: (error: Error) => void = () => {}) {
+  constructor(emit: (error: Error) => void, clock: Clock, onEarly: (error: Error) => void) {
     this.#emit = emit
     this.#clock = clock
     this.#onEarly = onEarly

@@ -84,9 +84,9 @@ export class AddOns {
       },
       fail(reason) {
         checkValue('reason', reason, text)
-        registration()?.failFor(attached, reason)
+        registration()?.runner.fail(attached, reason)
       },
-      restore: () => registration()?.restoreFor(attached),
+      restore: () => registration()?.runner.restore(attached),
     }
   }
 

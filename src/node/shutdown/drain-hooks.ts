@@ -64,14 +64,8 @@ export class DrainHooks {
     try {
       await outsideRequest(() => hook({ signal: drain.resumed.signal }))
     } catch (cause) {
-      this.#onFault(
-        createFault(
-          'SERVICE_FAILED',
-          'drain-hook-failed',
-          `an onDrain hook failed: ${messageOf(asError(cause))}`,
-          cause,
-        ),
-      )
+      const message = `an onDrain hook failed: ${messageOf(asError(cause))}`
+      this.#onFault(createFault('SERVICE_FAILED', 'drain-hook-failed', message, cause))
     } finally {
       drain.unfinishedHooks--
     }
