@@ -49,8 +49,7 @@ const PACKET_VECTORS: readonly (readonly [name: string, type: number])[] = [
 /** Wraps LZW data that Go produced in a `compress` message. */
 function goCompressed(data: Uint8Array): Uint8Array {
   const writer = new MsgpackWriter()
-  writer.begin()
-  writer.byte(MESSAGE_TYPE.compress)
+  writer.begin(MESSAGE_TYPE.compress)
   writer.mapHead(2)
   writer.text('Algo')
   writer.uint(0)

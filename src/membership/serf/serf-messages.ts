@@ -49,8 +49,7 @@ const reader = new MsgpackReader()
 
 /** The payload of a user message, without membership's type byte. */
 export function encodeSerfIntent({ kind, time, node }: SerfIntent): Uint8Array {
-  writer.begin()
-  writer.byte(SERF_TYPE[kind])
+  writer.begin(SERF_TYPE[kind])
   writer.struct({ LTime: time, Node: node, Prune: kind === 'leave' ? false : undefined })
   return writer.finish()
 }

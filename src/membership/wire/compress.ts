@@ -23,13 +23,8 @@ const writer = new MsgpackWriter()
 
 /** Compresses a message. The result may be larger than the message. */
 export function encodeCompressed(message: Uint8Array): Uint8Array {
-  writer.begin()
-  writer.byte(MESSAGE_TYPE.compress)
-  writer.mapHead(2)
-  writer.text('Algo')
-  writer.uint(LZW)
-  writer.text('Buf')
-  writer.bytes(lzwEncode(message))
+  writer.begin(MESSAGE_TYPE.compress)
+  writer.struct({ Algo: LZW, Buf: lzwEncode(message) })
   return writer.finish()
 }
 

@@ -3,7 +3,7 @@
  * names repeat in every message and member list, so sharing one copy makes a large list several times faster to read.
  */
 import { ByteCache } from '../../base/byte-cache.ts'
-import { EMPTY_BYTES } from '../../base/bytes.ts'
+import { EMPTY_BYTES, tryUtf8Decode } from '../../base/bytes.ts'
 
 /** Longer byte fields and texts hardly ever repeat. */
 const SHARED_BYTES_MAX = 96
@@ -21,19 +21,24 @@ export function internBytes(source: Uint8Array, start: number, end: number): Uin
   return length <= SHARED_BYTES_MAX ? sharedBytes.get(source, start, end) : new Uint8Array(source.subarray(start, end))
 }
 
-/** The text of ASCII bytes, or undefined if they are not ASCII. */
-export function asciiText(bytes: Uint8Array, start: number, end: number): string | undefined {
+/** Returns the text of the bytes, or undefined if they are not valid UTF-8. Short ASCII texts are shared. */
+export function internText(bytes: Uint8Array, start: number, end: number): string | undefined {
+  return sharedText(bytes, start, end) ?? tryUtf8Decode(bytes.subarray(start, end))
+}
+
+/** Returns undefined unless the text is short and ASCII. */
+function sharedText(bytes: Uint8Array, start: number, end: number): string | undefined {
+  if (end - start > SHARED_CHARS_MAX) return undefined
   let hash = end - start
   for (let i = start; i < end; i++) {
     const code = bytes[i] as number
     if (code >= 0x80) return undefined
     hash = (Math.imul(hash, 31) + code) | 0
   }
-  if (end - start > SHARED_CHARS_MAX) return newText(bytes, start, end)
   const slot = (hash ^ (hash >>> 12)) & (TEXT_SLOTS - 1)
   const cached = sharedTexts[slot] as string
   if (isTextOf(cached, bytes, start, end)) return cached
-  const text = newText(bytes, start, end)
+  const text = String.fromCharCode.apply(null, bytes.subarray(start, end) as unknown as number[])
   sharedTexts[slot] = text
   return text
 }
@@ -42,13 +47,4 @@ function isTextOf(text: string, bytes: Uint8Array, start: number, end: number): 
   if (text.length !== end - start) return false
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) !== bytes[start + i]) return false
   return true
-}
-
-/** Converts in chunks, because a function call takes a limited number of arguments. */
-function newText(bytes: Uint8Array, start: number, end: number): string {
-  let text = ''
-  for (let at = start; at < end; at += 1_024) {
-    text += String.fromCharCode.apply(null, bytes.subarray(at, Math.min(end, at + 1_024)) as unknown as number[])
-  }
-  return text
 }

@@ -17,9 +17,10 @@ export class MsgpackWriter {
   #bytes = new Uint8Array(BUFFER_BYTES)
   #length = 0
 
-  /** Starts a message, and discards an unfinished one. */
-  begin(): void {
+  /** Starts a message with its type byte, and discards an unfinished one. */
+  begin(type: number): void {
     this.#length = 0
+    this.byte(type)
   }
 
   /** Returns a copy of the message. */

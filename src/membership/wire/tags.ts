@@ -31,8 +31,7 @@ type Tags = Readonly<Record<string, string>>
 /** Sorts the keys, so that equal tags give equal bytes. Throws TOO_LARGE above 512 bytes. */
 export function encodeTags(tags: Tags): Uint8Array {
   const entries = Object.entries(tags).sort(([a], [b]) => (a < b ? -1 : 1))
-  writer.begin()
-  writer.byte(TAG_MAGIC)
+  writer.begin(TAG_MAGIC)
   writer.mapHead(entries.length)
   for (const [key, value] of entries) {
     writer.text(key)

@@ -88,8 +88,7 @@ it('ignores a state that does not come from an agent', () => {
 
 function stateWith(slots: number, events: number): Uint8Array {
   const writer = new MsgpackWriter()
-  writer.begin()
-  writer.byte(2)
+  writer.begin(2)
   writer.mapHead(2)
   writer.text('Events')
   writer.raw(Uint8Array.of(0xdc, slots >> 8, slots & 255))

@@ -29,8 +29,7 @@ function amongAgents(...agents: readonly string[]): SwimHarness {
 /** The user state of an agent whose clock is `time`. */
 function stateOf(time: number, { status = 0, left = false } = {}): Uint8Array {
   const writer = new MsgpackWriter()
-  writer.begin()
-  writer.byte(2)
+  writer.begin(2)
   writer.mapHead(3)
   writer.text('LTime')
   writer.uint(time)
@@ -255,8 +254,7 @@ it('malformed Serf messages are counted by reason, and unsupported ones as forei
 /** Encodes a Serf query with these flags. */
 function query(flags: number): Uint8Array {
   const writer = new MsgpackWriter()
-  writer.begin()
-  writer.byte(4)
+  writer.begin(4)
   writer.mapHead(3)
   writer.text('Flags')
   writer.uint(flags)
@@ -328,8 +326,7 @@ it('the relay queue stays bounded during a flood of messages, and drains afterwa
 /** Wraps a query response in Serf's relay frame: type 9, Go's `relayHeader`, and the unchanged response. */
 function relayFrame(to: HostPort, answer: Uint8Array): Uint8Array {
   const writer = new MsgpackWriter()
-  writer.begin()
-  writer.byte(9)
+  writer.begin(9)
   writer.mapHead(2)
   writer.text('DestAddr')
   writer.mapHead(3)

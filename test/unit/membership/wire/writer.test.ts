@@ -8,12 +8,12 @@ test('a finished message is not overwritten by later messages of any size', () =
   for (let round = 1; round <= 3; round++) {
     for (const [index, length] of lengths.entries()) {
       const byte = round * 16 + index
-      writer.begin()
-      for (let left = length; left > 0; left -= 500) writer.raw(new Uint8Array(Math.min(500, left)).fill(byte))
+      writer.begin(byte)
+      for (let left = length - 1; left > 0; left -= 500) writer.raw(new Uint8Array(Math.min(500, left)).fill(byte))
       written.push({ message: writer.finish(), byte, length })
     }
     // This message is abandoned before it is finished.
-    writer.begin()
+    writer.begin(255)
     writer.raw(new Uint8Array(20_000).fill(255))
   }
   for (const { message, byte, length } of written) {
@@ -25,8 +25,8 @@ test('a finished message is not overwritten by later messages of any size', () =
 test('a large message retains no more memory than its own length', () => {
   const writer = new MsgpackWriter()
   for (let i = 0; i < 2; i++) {
-    writer.begin()
-    writer.raw(new Uint8Array(100_000))
+    writer.begin(0)
+    writer.raw(new Uint8Array(99_999))
     expect(writer.finish().buffer.byteLength).toBe(100_000)
   }
 })
