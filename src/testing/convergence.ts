@@ -2,7 +2,9 @@
  * Checks whether the nodes of a test network have converged. Among nodes that can reach each other, each node must see
  * all others as alive and list exactly the services that they provide.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { ShoalNode } from '../node/shoal-node.ts'
+import type { SimulatedLinks } from './simulated-links.ts'
 
 /** A node and the address of its host. */
 export interface AddressedNode {
@@ -11,19 +13,16 @@ export interface AddressedNode {
 }
 
 /** Describes the first difference, or returns undefined if the nodes agree. */
-export function disagreement(
-  nodes: readonly AddressedNode[],
-  isCut: (from: string, to: string) => boolean,
-): string | undefined {
-  for (const group of connectedComponents(nodes, isCut)) {
+export function disagreement(nodes: readonly AddressedNode[], links: SimulatedLinks): string | undefined {
+  for (const group of connectedComponents(nodes, links)) {
     const names = group.map(({ node }) => node.name).sort()
     const offered = group.flatMap(({ node }) => listed(node, true)).sort()
     for (const { node } of group) {
       const live = node.members().filter(({ state }) => state === 'alive' || state === 'suspect')
       const seen = live.map(({ name, state }) => (state === 'suspect' ? `${name} (suspect)` : name)).sort()
-      if (!isSame(seen, names)) return `'${node.name}' sees ${show(seen)} instead of ${show(names)}`
+      if (!isDeepStrictEqual(seen, names)) return `'${node.name}' sees ${show(seen)} instead of ${show(names)}`
       const known = listed(node, false).sort()
-      if (!isSame(known, offered)) return `'${node.name}' lists ${show(known)} instead of ${show(offered)}`
+      if (!isDeepStrictEqual(known, offered)) return `'${node.name}' lists ${show(known)} instead of ${show(offered)}`
     }
   }
   return undefined
@@ -33,10 +32,10 @@ export function disagreement(
 export function awaitsMeta(
   { node, address }: AddressedNode,
   nodes: readonly AddressedNode[],
-  isCut: (from: string, to: string) => boolean,
+  links: SimulatedLinks,
 ): boolean {
   const isReachable = (name: string): boolean =>
-    nodes.some((other) => other.node.name === name && !isCut(address, other.address) && !isCut(other.address, address))
+    nodes.some((other) => other.node.name === name && links.areConnected(address, other.address))
   return [...node.getServices().running.values()].flat().some((each) => each.metaPending && isReachable(each.node))
 }
 
@@ -44,10 +43,7 @@ export function awaitsMeta(
  * Splits the nodes into connected components: nodes of one cluster that can reach each other, directly or through other
  * nodes.
  */
-function connectedComponents(
-  nodes: readonly AddressedNode[],
-  isCut: (from: string, to: string) => boolean,
-): AddressedNode[][] {
+function connectedComponents(nodes: readonly AddressedNode[], links: SimulatedLinks): AddressedNode[][] {
   const unvisited = new Set(nodes)
   const groups: AddressedNode[][] = []
   for (const first of unvisited) {
@@ -55,8 +51,7 @@ function connectedComponents(
     const group = [first]
     for (const { node, address } of group) {
       for (const other of unvisited) {
-        const isOpen = !isCut(address, other.address) && !isCut(other.address, address)
-        if (!isOpen || other.node.cluster !== node.cluster) continue
+        if (!links.areConnected(address, other.address) || other.node.cluster !== node.cluster) continue
         unvisited.delete(other)
         group.push(other)
       }
@@ -72,10 +67,6 @@ function listed(node: ShoalNode, onlyLocal: boolean): string[] {
   return all
     .filter(({ local }) => local || !onlyLocal)
     .map(({ service, node: name, version, hash }) => `${service}@${name} ${version}/${hash}`)
-}
-
-function isSame(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((text, index) => text === b[index])
 }
 
 function show(texts: readonly string[]): string {

@@ -6,7 +6,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
 import type { HostPort } from '../base/address.ts'
 import type { EventLoop } from './event-loop.ts'
-import type { MemoryNetwork } from './memory-network.ts'
+import { type MemoryNetwork, systemError } from './memory-network.ts'
 
 interface DatagramEnds {
   readonly at: HostPort
@@ -44,8 +44,8 @@ export class MemoryDatagrams extends EventEmitter {
   send(bytes: Uint8Array, port: number, host: string, callback?: (error: Error | null) => void): void {
     if (!this.#isOpen) return
     if (bytes.length > DATAGRAM_BYTES_MAX) {
-      const error = new Error(`send EMSGSIZE ${host}:${port}`)
-      process.nextTick(() => callback?.(Object.assign(error, { code: 'EMSGSIZE' })))
+      const error = systemError('EMSGSIZE', `send EMSGSIZE ${host}:${port}`)
+      process.nextTick(() => callback?.(error))
       return
     }
     const { at, deliver } = this.#ends

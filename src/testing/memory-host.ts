@@ -8,7 +8,7 @@ import { formatHostPort, type HostPort } from '../base/address.ts'
 import type { DatagramSocket, Sockets } from '../base/runtime.ts'
 import { EventLoop } from './event-loop.ts'
 import { MemoryDatagrams } from './memory-datagrams.ts'
-import type { MemoryNetwork } from './memory-network.ts'
+import { type MemoryNetwork, systemError } from './memory-network.ts'
 import { MemoryServer } from './memory-server.ts'
 import { MemorySocket } from './memory-socket.ts'
 
@@ -160,8 +160,4 @@ export class MemoryHost implements Sockets {
     if (host !== this.address) throw systemError('EADDRNOTAVAIL', `bind EADDRNOTAVAIL ${at}`)
     if (taken.has(port)) throw systemError('EADDRINUSE', `bind EADDRINUSE ${at}`)
   }
-}
-
-function systemError(code: string, message: string): Error {
-  return Object.assign(new Error(message), { code })
 }

@@ -42,3 +42,7 @@ export class MemoryNetwork {
     else this.clock.setTimeout(run, delayMs)
   }
 }
+
+export function systemError(code: string, message: string): Error {
+  return Object.assign(new Error(message), { code })
+}

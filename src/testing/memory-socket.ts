@@ -8,7 +8,7 @@ import type { HostPort } from '../base/address.ts'
 import type { Timer } from '../base/clock.ts'
 import type { EventLoop } from './event-loop.ts'
 import { MemoryFlow, type Segment } from './memory-flow.ts'
-import type { MemoryNetwork } from './memory-network.ts'
+import { type MemoryNetwork, systemError } from './memory-network.ts'
 
 interface SocketEnds {
   readonly local: HostPort
@@ -82,13 +82,13 @@ export class MemorySocket extends Duplex {
 
   /** Destroys the socket with a system error. */
   fail(code: string, message: string): void {
-    this.#dispatch(() => this.#destroyWith(code, message))
+    this.#dispatch(() => this.destroy(systemError(code, message)))
   }
 
   /** Resets the connection, as the OS does when the process crashes. */
   abort(): void {
     this.#flow.sendReset()
-    this.#enter(() => this.#destroyWith('ECONNRESET', 'the process of this node has crashed'))
+    this.#enter(() => this.destroy(systemError('ECONNRESET', 'the process of this node has crashed')))
   }
 
   receive(segment: Segment): void {
@@ -156,10 +156,6 @@ export class MemorySocket extends Duplex {
   /** Hands an event to the process, which may be frozen. */
   #dispatch(event: () => void): void {
     this.#ends.loop.handleSocketEvent(() => this.#enter(event))
-  }
-
-  #destroyWith(code: string, message: string): void {
-    this.destroy(Object.assign(new Error(message), { code }))
   }
 
   #enqueue(segment: Segment): void {

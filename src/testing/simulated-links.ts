@@ -41,8 +41,9 @@ export class SimulatedLinks {
     this.#cuts.length = 0
   }
 
-  isCut(from: string, to: string): boolean {
-    return from !== to && this.#cuts.some((cut) => cut(from, to))
+  /** Whether packets can pass in both directions. */
+  areConnected(a: string, b: string): boolean {
+    return !this.#isCut(a, b) && !this.#isCut(b, a)
   }
 
   /**
@@ -51,7 +52,7 @@ export class SimulatedLinks {
    */
   fateOf(from: string, to: string): PacketFate {
     if (from === to) return 'passes'
-    if (this.isCut(from, to)) return 'cut'
+    if (this.#isCut(from, to)) return 'cut'
     const { loss } = this.conditions
     return loss > 0 && this.#random() < loss ? 'lost' : 'passes'
   }
@@ -60,5 +61,9 @@ export class SimulatedLinks {
     const { latencyMs, jitterMs } = this.conditions
     if (from === to) return 0
     return jitterMs === 0 ? latencyMs : latencyMs + jitterMs * this.#random()
+  }
+
+  #isCut(from: string, to: string): boolean {
+    return from !== to && this.#cuts.some((cut) => cut(from, to))
   }
 }

@@ -343,8 +343,7 @@ export class TestNetwork implements AsyncDisposable {
   async #waitForMetas(limitAt: number): Promise<void> {
     const nodes = this.#nodes.running().filter(({ host }) => !host.loop.isFrozen)
     for (const each of nodes) {
-      const hasMetas = (): boolean =>
-        !each.host.isUp || !awaitsMeta(each, nodes, (from, to) => this.#network.links.isCut(from, to))
+      const hasMetas = (): boolean => !each.host.isUp || !awaitsMeta(each, nodes, this.#network.links)
       if (!hasMetas()) await this.#time.until(hasMetas, limitAt - this.now())
     }
   }
@@ -409,7 +408,7 @@ export class TestNetwork implements AsyncDisposable {
       if (host.loop.isFrozen) return false
       return node.members().some(({ name, state }) => name === node.name && state === 'alive')
     })
-    return disagreement(present, (from, to) => this.#network.links.isCut(from, to))
+    return disagreement(present, this.#network.links)
   }
 
   #addressesIn(cluster: string, isWanted: (each: NodeEntry) => boolean): string[] {
