@@ -1,5 +1,5 @@
 /** The option and result types of `Membership`, and the validation that does not need a socket. */
-import { ShoalError } from '../base/errors.ts'
+import { invalidOption } from '../base/errors.ts'
 import type { PayloadHandler } from '../base/gossip-payload.ts'
 import { NAME_BYTES_MAX } from '../base/names.ts'
 import type { Runtime } from '../base/runtime.ts'
@@ -89,5 +89,5 @@ export interface MembershipStats extends SwimStats, PacketStats {
 export function assertName(name: string): void {
   const bytes = Buffer.byteLength(name)
   if (bytes >= 1 && bytes <= NAME_BYTES_MAX) return
-  throw new ShoalError('INVALID_OPTION', `name '${name}' has ${bytes} bytes, it must have 1 to ${NAME_BYTES_MAX}`)
+  throw invalidOption(`name '${name}' has ${bytes} bytes, it must have 1 to ${NAME_BYTES_MAX}`)
 }

@@ -1,5 +1,5 @@
 /** Converts members to the format of the npm package `swim`, and stores that package's `meta` in a tag. */
-import { ShoalError } from '../base/errors.ts'
+import { ShoalError, tryOrUndefined } from '../base/errors.ts'
 import type { Member } from '../membership/index.ts'
 
 // A type alias rather than an interface, so that users' declaration files can inline it: `shoal/swim` does not export
@@ -47,9 +47,5 @@ export function checksumOf(members: readonly SwimMember[]): string {
 
 /** Returns undefined if the tag is missing or is not JSON, as on a node that runs another program. */
 function metaOf(text: string | undefined): unknown {
-  try {
-    return text === undefined ? undefined : JSON.parse(text)
-  } catch {
-    return undefined
-  }
+  return text === undefined ? undefined : tryOrUndefined(() => JSON.parse(text))
 }

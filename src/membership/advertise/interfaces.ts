@@ -83,11 +83,8 @@ export function lacksIPv4(): boolean {
 }
 
 function mayHave(family: Family): boolean {
-  try {
-    return interfaceAddresses(family).length > 0
-  } catch {
-    return true // Some sandboxes forbid reading the interfaces, which a node with a given address does not need.
-  }
+  // Some sandboxes forbid reading the interfaces, which a node with a given address does not need.
+  return tryOrUndefined(() => interfaceAddresses(family).length > 0) ?? true
 }
 
 /** Returns the local source address for the first of these IP literals that has a route other than loopback. */
@@ -108,11 +105,9 @@ export function isLocalAddress(host: string): boolean {
 
 /** Returns the addresses of all interfaces that are up, or an empty list if they cannot be read. */
 export function localAddresses(): readonly string[] {
-  try {
-    return Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => canonicalHost(address)))
-  } catch {
-    return [] // Some sandboxes forbid this call. At worst, the node contacts itself.
-  }
+  // Some sandboxes forbid this call. At worst, the node contacts itself.
+  const interfaces = tryOrUndefined(networkInterfaces) ?? {}
+  return Object.values(interfaces).flatMap((list = []) => list.map(({ address }) => canonicalHost(address)))
 }
 
 /**

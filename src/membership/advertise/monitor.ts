@@ -1,9 +1,10 @@
 /** Checks the advertised address periodically, and decides when the node moves to another address of its host. */
-import { formatHostPort, type HostPort, tryParseHostPort } from '../../base/address.ts'
+import { formatHostPort, type HostPort } from '../../base/address.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Notice } from '../core/effects.ts'
 import { HostHistory } from './host-history.ts'
 import { isLoopback } from './interfaces.ts'
+import { hostOf } from './trial.ts'
 
 interface AddressMonitorOptions {
   readonly clock: Clock
@@ -73,7 +74,7 @@ export class AddressMonitor {
     if (notice.kind !== 'udp-blocked') return false
     const { advertised, follows, isAnswered, localAddresses } = this.#options
     const { host } = advertised()
-    const peer = tryParseHostPort(notice.address)?.host ?? ''
+    const peer = hostOf(notice)
     if (isLoopback(host)) return !isLoopback(peer)
     this.#history.handleAddresses(localAddresses())
     if (this.#history.hasLost(host)) return true

@@ -36,7 +36,6 @@ type Claim = Pick<Alive, 'addr' | 'port' | 'meta' | 'incarnation'>
 
 interface Rival {
   claim: Claim
-  bootId: string | undefined
   /** A third member lists the rival, and therefore rejects this node's `alive` messages. */
   isListed: boolean
   /** The rival is the only node that this node has met so far. */
@@ -165,20 +164,17 @@ export class NameConflict {
     else if (phase.type === 'joining' && phase.until <= now) this.#resolve(phase.rival, false, now)
   }
 
-  #handleRival(claim: Claim, source: { readonly isListed: boolean; readonly isOnlyPeer: boolean }, now: number): void {
+  #handleRival(claim: Claim, source: Omit<Rival, 'claim'>, now: number): void {
     if (this.#ownBootId() === undefined || this.#context.self.leaving) return
     const phase = this.#phase
     if (phase.type === 'idle') {
       if (this.#isRetired(claim)) this.#retireAgain(source.isListed, now)
-      else if (now >= this.#cooldownUntil)
-        this.#challenge({ claim, bootId: bootIdOf(claim.meta), ...source }, false, now)
+      else if (now >= this.#cooldownUntil) this.#challenge({ claim, ...source }, false, now)
       return
     }
     if (phase.type === 'lost' || !isSameAddress(phase.rival.claim, claim)) return
     phase.rival.isListed ||= source.isListed
-    if (claim.incarnation < phase.rival.claim.incarnation) return
-    phase.rival.claim = claim
-    phase.rival.bootId = bootIdOf(claim.meta)
+    if (claim.incarnation >= phase.rival.claim.incarnation) phase.rival.claim = claim
   }
 
   #challenge(rival: Rival, isRepeat: boolean, now: number): void {
@@ -205,7 +201,7 @@ export class NameConflict {
     if (!this.#isAccepted && !rival.isOnlyPeer) {
       if (this.#parts.sync.isJoining) this.#phase = { type: 'joining', rival, until: now + JOINING_CHECK_MS }
       else this.#lose(rival, now)
-    } else if (rival.bootId === undefined || !this.#bootedAfter(rival)) this.#keep(rival, now)
+    } else if (bootIdOf(rival.claim.meta) === undefined || !this.#bootedAfter(rival)) this.#keep(rival, now)
     else if (isRepeat || !this.#isAccepted) this.#lose(rival, now)
     else {
       this.#phase = { type: 'waiting', rival, until: now + CONFIRM_MS }
@@ -216,7 +212,7 @@ export class NameConflict {
   #keep(rival: Rival, now: number): void {
     this.#settle('kept', rival, now)
     // This node's incarnation must exceed the rival's, or the rival's leave would apply to this node.
-    if (rival.bootId !== undefined) this.#parts.local.skipIncarnation(rival.claim.incarnation, now)
+    if (bootIdOf(rival.claim.meta) !== undefined) this.#parts.local.skipIncarnation(rival.claim.incarnation, now)
   }
 
   #lose(rival: Rival, now: number): void {
@@ -249,7 +245,8 @@ export class NameConflict {
 
   #bootedAfter(rival: Rival): boolean {
     const own = this.#ownBootId() ?? ''
-    if (own !== rival.bootId) return own > (rival.bootId ?? '')
+    const other = bootIdOf(rival.claim.meta)
+    if (own !== other) return own > (other ?? '')
     return formatHostPort(endpointOf(this.#context.self.identity)) > formatHostPort(endpointOf(rival.claim))
   }
 

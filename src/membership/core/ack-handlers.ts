@@ -9,7 +9,7 @@ import type { HostPort } from '../../base/address.ts'
 interface AckHandler {
   onAck(now: number, from: HostPort): void
   /** A member that was asked for an indirect ping reports that it got no ack (Lifeguard 3.1). */
-  onNack?(now: number): void
+  onNack?(): void
 }
 
 export class AckHandlers {
@@ -41,7 +41,7 @@ export class AckHandlers {
     return handler !== undefined
   }
 
-  handleNack(seqNo: number, now: number): void {
-    this.#handlers.get(seqNo)?.onNack?.(now)
+  handleNack(seqNo: number): void {
+    this.#handlers.get(seqNo)?.onNack?.()
   }
 }

@@ -15,28 +15,7 @@ interface KindOptions {
   readonly runsAfterInput?: boolean
 }
 
-type TimerKind =
-  | 'userPing'
-  | 'admissionHook'
-  | 'probeInterval'
-  | 'probeTimeout'
-  | 'monitorPing'
-  | 'monitor'
-  | 'verification'
-  | 'lateJoin'
-  | 'bulkSync'
-  | 'pushPull'
-  | 'suspicion'
-  | 'relayedPing'
-  | 'nameConflict'
-  | 'nameChallenge'
-  | 'reconnect'
-  | 'reconnectPing'
-  | 'serf'
-  | 'reap'
-  | 'gossip'
-
-const KINDS: Readonly<Record<TimerKind, KindOptions>> = {
+const KINDS = {
   userPing: { isPostponedByStall: true, runsAfterLeave: true },
   admissionHook: { isPostponedByStall: true, runsAfterLeave: true },
   probeInterval: {},
@@ -56,7 +35,9 @@ const KINDS: Readonly<Record<TimerKind, KindOptions>> = {
   serf: { runsAfterLeave: true },
   reap: { runsAfterLeave: true },
   gossip: { runsAfterLeave: true, runsAfterInput: true },
-}
+} as const
+
+type TimerKind = keyof typeof KINDS
 
 /** The deadline of a timer that is not armed. */
 export const NEVER: number = Number.POSITIVE_INFINITY
@@ -116,7 +97,7 @@ export class Timers {
   #rejoinedAt = Number.NEGATIVE_INFINITY
   /** Lets a simulator suspend a kind, as a blocked send suspends a goroutine of memberlist. */
   isSuspended: ((kind: TimerKind) => boolean) | undefined
-  readonly #lanes: readonly Lane[] = Object.entries(KINDS).map(([kind, options]) => ({
+  readonly #lanes: readonly Lane[] = Object.entries<KindOptions>(KINDS).map(([kind, options]) => ({
     kind: kind as TimerKind,
     isPostponedByStall: options.isPostponedByStall === true,
     runsAfterLeave: options.runsAfterLeave === true,

@@ -138,14 +138,11 @@ export class BroadcastQueue {
   }
 
   #dropMostSent(): void {
-    for (let i = this.#tiers.length - 1; i >= 0; i--) {
-      const oldest = this.#tiers[i]?.first?.value
-      if (oldest === undefined) continue
-      this.#remove(oldest.key)
-      this.#dropped++
-      oldest.onFinished?.()
-      return
-    }
+    const oldest = this.#tiers.findLast((tier) => tier.first !== undefined)?.first?.value
+    if (oldest === undefined) return
+    this.#remove(oldest.key)
+    this.#dropped++
+    oldest.onFinished?.()
   }
 
   #tierOf({ transmits, own }: Item): LinkedList<Item> {

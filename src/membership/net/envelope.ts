@@ -138,7 +138,7 @@ export class Envelope {
 }
 
 /** Returns true if this drop is caused by a key mismatch between the two nodes. */
-export function isKeyMismatch(drop: WireDrop): boolean {
+export function isKeyMismatch(drop: WireDrop): drop is 'bad-seal' | 'encrypted' | 'plaintext' {
   return drop in BAD_REPLIES
 }
 

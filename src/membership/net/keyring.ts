@@ -3,7 +3,7 @@
  * in a running cluster. Never prints a key.
  */
 import { equalBytes } from '../../base/bytes.ts'
-import { ShoalError } from '../../base/errors.ts'
+import { invalidOption, tryOrUndefined } from '../../base/errors.ts'
 import { runtimeName } from '../../base/platform.ts'
 
 /**
@@ -119,13 +119,10 @@ function fromBytes(key: Uint8Array, what: string): Uint8Array {
 /** Parses hex or base64. 32 hex digits are also valid base64 for a 24-byte key, and are read as base64. */
 function fromText(text: string): Uint8Array | undefined {
   if (/^([0-9a-f]{48}|[0-9a-f]{64})$/i.test(text)) return Uint8Array.fromHex(text)
-  try {
-    return Uint8Array.fromBase64(text.replaceAll('-', '+').replaceAll('_', '/'))
-  } catch {
-    return undefined // The caller reports the error without quoting the key.
-  }
+  // The caller reports the error without quoting the key.
+  return tryOrUndefined(() => Uint8Array.fromBase64(text.replaceAll('-', '+').replaceAll('_', '/')))
 }
 
 function fail(message: string): never {
-  throw new ShoalError('INVALID_OPTION', message)
+  throw invalidOption(message)
 }

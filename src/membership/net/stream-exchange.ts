@@ -8,7 +8,7 @@ import { codeOf } from '../../base/errors.ts'
 import { isShoalPayload } from '../../base/gossip-payload.ts'
 import type { Sockets } from '../../base/runtime.ts'
 import { setStallAwareTimeout } from '../../base/stall.ts'
-import type { Effect } from '../core/effects.ts'
+import type { ExchangeRequest } from '../core/outbound.ts'
 import {
   type ConnectOutcome,
   type ExchangeFailureReason,
@@ -18,8 +18,6 @@ import {
 } from '../core/swim-contract.ts'
 import { MESSAGE_TYPE, type WireDrop } from '../wire/messages.ts'
 import { type Envelope, explainBadReply, isKeyMismatch } from './envelope.ts'
-
-export type StreamExchange = Omit<Extract<Effect, { type: 'exchange' }>, 'type' | 'id' | 'isJoin'>
 
 interface ExchangeContext {
   readonly envelope: Envelope
@@ -68,7 +66,7 @@ const IDLE_TEST_MARGIN_MS = 250
  */
 export async function joinOver(
   connect: Sockets['connect'],
-  exchange: StreamExchange,
+  exchange: ExchangeRequest,
   context: JoinContext,
 ): Promise<ExchangeResult> {
   const startedAt = context.clock.monotonicMs()
@@ -87,7 +85,7 @@ export async function joinOver(
  */
 function staysOpen(
   connect: Sockets['connect'],
-  { to }: StreamExchange,
+  { to }: ExchangeRequest,
   { clock, open }: ExchangeContext,
   ms: number,
 ): Promise<boolean> {
@@ -120,7 +118,7 @@ function staysOpen(
  */
 export function exchangeOver(
   connect: Sockets['connect'],
-  { to, bytes, expectReply, timeoutMs, ...limits }: StreamExchange,
+  { to, bytes, expectReply, timeoutMs, ...limits }: ExchangeRequest,
   { envelope, clock, onDrop, open, keep }: ExchangeContext,
 ): Promise<ExchangeResult> {
   return new Promise((resolve) => {

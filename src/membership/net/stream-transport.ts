@@ -9,11 +9,12 @@ import { connect, createServer, type Server, type Socket } from 'node:net'
 import { canonicalHost, type HostPort } from '../../base/address.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Sockets } from '../../base/runtime.ts'
-import type { StaysFor } from '../core/effects.ts'
+import type { Effect, StaysFor } from '../core/effects.ts'
+import type { ExchangeRequest } from '../core/outbound.ts'
 import type { ExchangeResult } from '../core/swim-contract.ts'
 import type { StreamMessage, WireDrop } from '../wire/messages.ts'
 import type { Envelope } from './envelope.ts'
-import { CONNECT_TIMEOUT_MS, exchangeOver, joinOver, type StreamExchange } from './stream-exchange.ts'
+import { CONNECT_TIMEOUT_MS, exchangeOver, joinOver } from './stream-exchange.ts'
 import { StreamSlots } from './stream-slots.ts'
 
 interface StreamHandlers {
@@ -27,7 +28,7 @@ interface StreamHandlers {
   readonly connectionLost: (name: string) => void
 }
 
-type WatchRequest = Pick<StreamExchange, 'to' | 'bytes' | 'timeoutMs'> & { readonly id: number }
+type WatchRequest = Omit<Extract<Effect, { type: 'watch' }>, 'type'>
 
 const MIB = 1024 * 1024
 /**
@@ -191,7 +192,7 @@ export class StreamTransport {
   }
 
   /** Connects, sends, and reads one message if a reply is expected. Never rejects, and ends within the time limits. */
-  exchange(exchange: StreamExchange & { readonly id?: number; readonly isJoin?: boolean }): Promise<ExchangeResult> {
+  exchange(exchange: ExchangeRequest & { readonly id?: number }): Promise<ExchangeResult> {
     const onDrop = (reason: WireDrop): void => this.#handlers.drop(reason, exchange.to.host)
     const options = { envelope: this.#envelope, clock: this.#clock, onDrop, open: this.#dialled }
     const { id, isJoin } = exchange

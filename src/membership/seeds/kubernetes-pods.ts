@@ -6,6 +6,7 @@
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { formatHostPort } from '../../base/address.ts'
+import { tryOrUndefined } from '../../base/errors.ts'
 import { messageOf } from '../../base/names.ts'
 import type { ApiAccess, ApiGet, ApiResponse } from './kubernetes-client.ts'
 import type { PodQuery } from './kubernetes-seed.ts'
@@ -107,7 +108,8 @@ async function readPage(access: Access, selector: string, next: string, get: Api
     )
   })
   const { status, text } = response
-  const reply = parseReply(text)
+  // A proxy may answer with HTML, in which case only the status is reported.
+  const reply: Reply = tryOrUndefined(() => JSON.parse(text)) ?? {}
   if (status === 200 && Array.isArray(reply.items)) return reply
   const message = String(reply.message ?? 'no list of pods').replace(/\p{C}/gu, ' ')
   throw new Error(
@@ -124,12 +126,4 @@ function fixFor({ status, retryAfterMs }: ApiResponse, { namespace }: Access): s
   if (status === 403)
     return `create a Role in the namespace ${namespace} with the verb 'list' for the resource 'pods', and a RoleBinding that grants it to the pod's service account`
   return 'check the health of the API server'
-}
-
-function parseReply(text: string): Reply {
-  try {
-    return JSON.parse(text) ?? {}
-  } catch {
-    return {} // A proxy may answer with HTML. The caller reports the status.
-  }
 }

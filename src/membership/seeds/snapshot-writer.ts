@@ -7,7 +7,7 @@
  */
 import type { HostPort } from '../../base/address.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { asError, ShoalError } from '../../base/errors.ts'
+import { asError, invalidOption } from '../../base/errors.ts'
 import { within } from '../../base/promises.ts'
 import type { Notice } from '../core/effects.ts'
 import type { Member } from '../core/member.ts'
@@ -42,7 +42,7 @@ export class SnapshotWriter {
   readonly #owner: Owner
   /** The current contents of the file, if they are known. */
   #written: string | undefined
-  #ignored: string | undefined
+  readonly #ignored: string | undefined
   #source: SnapshotSource = { members: () => [], onNotice: () => {} }
   #state: 'open' | 'left' | 'closed' = 'open'
   #timer: Timer | undefined
@@ -67,14 +67,14 @@ export class SnapshotWriter {
    * reported.
    */
   static async open(path: string, owner: Owner): Promise<SnapshotWriter> {
-    if (path === '') throw new ShoalError('INVALID_OPTION', "snapshot must be the path of a file, got ''")
+    if (path === '') throw invalidOption("snapshot must be the path of a file, got ''")
     const opened = (async (): Promise<SnapshotWriter> => {
       const file = await SnapshotFile.open(path)
       return new SnapshotWriter(file, owner, await loadSnapshot(file, owner.cluster))
     })()
     const writer = await within(opened, OPEN_TIMEOUT_MS, owner.clock)
     if (writer !== undefined) return writer
-    throw new ShoalError('INVALID_OPTION', `snapshot '${path}': the disk did not answer within ${OPEN_TIMEOUT_MS} ms`)
+    throw invalidOption(`snapshot '${path}': the disk did not answer within ${OPEN_TIMEOUT_MS} ms`)
   }
 
   /** The number of failed writes. */
@@ -85,7 +85,6 @@ export class SnapshotWriter {
   start(source: SnapshotSource): void {
     this.#source = source
     if (this.#ignored !== undefined) this.#report(`ignored: ${this.#ignored}`)
-    this.#ignored = undefined
     if (this.#file.problem !== undefined) this.#reportFailure(this.#file.problem)
   }
 

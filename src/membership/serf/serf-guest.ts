@@ -149,7 +149,7 @@ export class SerfGuest {
   #handleOwnIntent({ kind, time }: SerfIntent, now: number): void {
     if (time <= this.#statusTime) return
     if (kind === 'join') this.#statusTime = time
-    else if (!this.#leaving) this.#announceJoin(now)
+    else this.#announceJoin(now)
   }
 
   #announceJoin(now: number): void {

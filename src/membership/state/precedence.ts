@@ -9,13 +9,8 @@ import type { MemberState } from '../core/member.ts'
  */
 export const INCARNATION_MAX = 0xf000_0000
 
-interface Known {
+interface Status {
   readonly state: MemberState
-  readonly incarnation: number
-}
-
-interface Update {
-  readonly state: 'alive' | 'suspect' | 'dead' | 'left'
   readonly incarnation: number
 }
 
@@ -30,7 +25,7 @@ interface Update {
  * memberlist ignores left(i) for a dead member. shoal accepts it, because that frees the name for a node that has
  * crashed and restarts at another address.
  */
-export function supersedes(update: Update, known: Known): boolean {
+export function supersedes(update: Status, known: Status): boolean {
   switch (update.state) {
     case 'alive':
       return update.incarnation > known.incarnation

@@ -3,6 +3,7 @@
  * independent confirmation shortens it logarithmically towards the minimum. Unlike memberlist, shoal also warns the
  * suspect directly before the timeout, so that a lost refutation does not lead to a false death.
  */
+import type { SwimConfig } from '../core/config.ts'
 import type { MemberEntry } from '../core/member.ts'
 import { suspicionTimeoutMs } from '../core/scaling.ts'
 import type { Timer, Timers } from '../core/timers.ts'
@@ -17,11 +18,7 @@ interface SuspicionLimits {
 }
 
 export function suspicionLimits(
-  config: {
-    readonly suspicionMult: number
-    readonly suspicionMaxTimeoutMult: number
-    readonly probeIntervalMs: number
-  },
+  config: Pick<SwimConfig, 'suspicionMult' | 'suspicionMaxTimeoutMult' | 'probeIntervalMs'>,
   members: number,
 ): SuspicionLimits {
   // Confirmations have no effect if the maximum timeout equals the minimum.

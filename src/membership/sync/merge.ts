@@ -5,10 +5,10 @@
  * Members that departed long ago are listed only for a peer that may have missed the departure.
  */
 import { unreachable } from '../../base/errors.ts'
-import { createEntry, type Member, type MemberEntry, type MemberState, snapshotOf } from '../core/member.ts'
+import { createEntry, type Member, type MemberEntry, snapshotOf } from '../core/member.ts'
 import type { MemberTable } from '../state/member-table.ts'
 import type { State } from '../state/state.ts'
-import { type PushNodeState, type PushPull, WIRE_STATE, type WireState } from '../wire/messages.ts'
+import { MEMBER_STATES, type PushNodeState, type PushPull, WIRE_STATE } from '../wire/messages.ts'
 
 /** `self` is the name of this node, which is recorded as the accuser of the suspects. */
 export function mergeList(nodes: readonly PushNodeState[], state: State, self: string, now: number): void {
@@ -71,12 +71,6 @@ export function toPushNode(entry: MemberEntry): PushNodeState {
 export function memberOf(node: PushNodeState, wallOffsetMs: number, now: number): Member {
   const entry = createEntry(node.name, node, now)
   entry.incarnation = node.incarnation
-  entry.state = stateOf(node.state)
+  entry.state = MEMBER_STATES[node.state]
   return snapshotOf(entry, wallOffsetMs)
-}
-
-function stateOf(state: WireState): MemberState {
-  if (state === WIRE_STATE.alive) return 'alive'
-  if (state === WIRE_STATE.suspect) return 'suspect'
-  return state === WIRE_STATE.left ? 'left' : 'dead'
 }

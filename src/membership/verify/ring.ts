@@ -1,4 +1,5 @@
 /** The ring on which the hashes of their names place all shoal nodes. It decides which nodes check which members. */
+import { fnv1a } from '../../base/fnv.ts'
 import { isLive, isShoalNode, type MemberEntry } from '../core/member.ts'
 
 /** The number of members that each node monitors, and by which each node is monitored. */
@@ -23,8 +24,7 @@ export function predecessorsOf(name: string, members: Iterable<MemberEntry>, cou
 
 /** FNV-1a followed by the MurmurHash3 finalizer, because names often differ only in their last character. */
 function ringPositionOf(name: string): number {
-  let hash = 0x811c9dc5
-  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
+  let hash = fnv1a(name)
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
   return (hash ^ (hash >>> 16)) >>> 0

@@ -3,7 +3,7 @@
  * Data with another label belongs to another cluster.
  */
 import { concatBytes, EMPTY_BYTES, equalBytes, tryUtf8Decode, utf8Encode } from '../../base/bytes.ts'
-import { ShoalError } from '../../base/errors.ts'
+import { invalidOption } from '../../base/errors.ts'
 import { MESSAGE_TYPE, type WireDrop } from './messages.ts'
 
 const LABEL_BYTES_MAX = 255
@@ -16,8 +16,8 @@ export type LabelResult =
 export function assertLabel(label: string): void {
   const bytes = utf8Encode(label)
   if (bytes.length > LABEL_BYTES_MAX)
-    throw new ShoalError('INVALID_OPTION', `cluster has ${bytes.length} bytes; the limit is ${LABEL_BYTES_MAX}`)
-  if (tryUtf8Decode(bytes) !== label) throw new ShoalError('INVALID_OPTION', 'cluster is not well-formed Unicode')
+    throw invalidOption(`cluster has ${bytes.length} bytes; the limit is ${LABEL_BYTES_MAX}`)
+  if (tryUtf8Decode(bytes) !== label) throw invalidOption('cluster is not well-formed Unicode')
 }
 
 /** Returns the bytes to put before a message. The empty label has none. */
@@ -29,8 +29,7 @@ export function labelHeader(label: string): Uint8Array {
 
 /** Removes the label if it is the expected one. `rest` shares memory with `bytes`. */
 export function stripLabel(bytes: Uint8Array, expected: string): LabelResult {
-  const result = tryStrip(bytes, expected)
-  return result ?? { ok: false, drop: 'bad-label' }
+  return tryStrip(bytes, expected) ?? { ok: false, drop: 'bad-label' }
 }
 
 /** Removes the label from a stream that arrives in chunks. */
