@@ -33,7 +33,7 @@ export function alarmFindings({ reports }: Snapshot): Finding[] {
     .filter(({ ageMs }) => ageMs >= OVERDUE_MS)
   const named = new Set(overdue.filter(({ alarm }) => alarm !== NO_HANDLER).map(({ service }) => service))
   const distinct = overdue.filter(({ service, alarm }) => alarm !== NO_HANDLER || !named.has(service))
-  return toFindings('alarms', distinct.map(problemOf), undefined)
+  return toFindings('alarms', distinct.map(problemOf))
 }
 
 /** Every node counts the due alarms of the whole store, but only its own failures. */

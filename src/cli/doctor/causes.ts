@@ -25,7 +25,7 @@ export function judgeTraffic({ answered, members, instances }: Snapshot): Judgem
 export function causeFindings(judgements: Judgements): Finding[] {
   const causes = [...judgements].filter(([, { verdict }]) => verdict !== 'waiting')
   const notes = causes.map((cause) => ({ text: describeCause(...cause), remark: true }))
-  return toFindings('causes', notes, undefined)
+  return toFindings('causes', notes)
 }
 
 /** Describes the most serious cause for which a failing service waits, or else the service if it is a cause itself. */

@@ -24,13 +24,8 @@ export function passed(snapshot: Snapshot, { covers = () => true, text, needsAns
   const covered = new Set(namesOf(answered.filter(covers)))
   // Two processes can have the same name, and the line must hold for both.
   for (const name of [...namesOf(answered.filter((probe) => !covers(probe))), ...unresponsive]) covered.delete(name)
-  const running = new Set([
-    ...present,
-    ...members
-      .values()
-      .filter(isLive)
-      .map(({ name }) => name),
-  ])
+  const live = [...members.values()].filter(isLive).map(({ name }) => name)
+  const running = new Set([...present, ...live])
   const unchecked = [...running].filter((name) => !covered.has(name) && !unresponsive.includes(name))
   const exceptions = Object.entries({ 'no answer from': unresponsive, 'not checked:': unchecked })
     .filter(([, names]) => names.length > 0)

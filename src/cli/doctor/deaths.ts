@@ -107,10 +107,6 @@ function earlierDeathsNote(dead: readonly Member[], { reports, present }: Snapsh
   const [first] = names
   if (first === undefined) return []
   const when = reports.length === 0 ? 'dead since an unknown time' : 'died earlier'
-  return [
-    {
-      text: `${when}: ${quoteNames(names)}; to remove '${first}' from the member list, ${suggest('forget', first)}`,
-      remark: true,
-    },
-  ]
+  const fix = `to remove '${first}' from the member list, ${suggest('forget', first)}`
+  return [{ text: `${when}: ${quoteNames(names)}; ${fix}`, remark: true }]
 }
