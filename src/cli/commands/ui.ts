@@ -131,10 +131,7 @@ export function viewOf(state: ClusterState): Pick<PageView, 'map' | 'nodes' | 's
   return { map, nodes: nodesOf(input), services: servicesOf(input, map), groups: groupsOf(input, map), trend }
 }
 
-function groupsOf(
-  { members, problems, now }: ClusterState,
-  { vertices }: ServiceMapView,
-): NonNullable<PageView['groups']> {
+function groupsOf({ members, problems, now }: ClusterState, { vertices }: ServiceMapView): PageView['groups'] {
   return vertices
     .filter(({ kind }) => kind === 'group')
     .map(({ id, name, instances }) => {

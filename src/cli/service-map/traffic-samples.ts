@@ -175,16 +175,9 @@ function tryParseDurations(value: unknown): FlatDurations | undefined {
 
 function tryParseBacklog({ group, members, held, heldWithoutMember, queued, problem }: Fields): Backlog | undefined {
   const isValid = isName(group) && isCount(members) && isCount(held) && isCount(heldWithoutMember) && isCount(queued)
-  return isValid
-    ? {
-        group,
-        members,
-        held,
-        heldWithoutMember,
-        queued,
-        ...(typeof problem === 'string' && { problem: clipResponseText(problem) }),
-      }
-    : undefined
+  if (!isValid) return undefined
+  const backlog = { group, members, held, heldWithoutMember, queued }
+  return typeof problem === 'string' ? { ...backlog, problem: clipResponseText(problem) } : backlog
 }
 
 type Fields = Readonly<Record<string, unknown>>

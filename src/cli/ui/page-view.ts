@@ -17,7 +17,7 @@ export interface PageView {
   readonly nodes: readonly NodeView[]
   /** The application's services come before shoal's own. Each group is sorted with the most severe first. */
   readonly services: readonly ServiceView[]
-  readonly groups?: readonly Pick<ServiceView, 'name' | 'others' | 'lastError' | 'isErrorOld' | 'restarts'>[]
+  readonly groups: readonly Pick<ServiceView, 'name' | 'others' | 'lastError' | 'isErrorOld' | 'restarts'>[]
   /** The incoming calls of all nodes. */
   readonly trend: Trend
   /** The changes since the command started, newest first. */

@@ -31,7 +31,7 @@ export function markOf(vertex) {
 
 /** @param {string | undefined} id The ID of a vertex. @param {PageView} view */
 function serviceOf(id, { services, groups }) {
-  return services.find(({ name }) => `service:${name}` === id) ?? groups?.find(({ name }) => `group:${name}` === id)
+  return services.find(({ name }) => `service:${name}` === id) ?? groups.find(({ name }) => `group:${name}` === id)
 }
 
 /** Returns the nodes that recently died with an instance or a member. @param {MapVertex} vertex @param {PageView} view */
@@ -130,8 +130,8 @@ export function edgeLabelItem({ id, stats, names }) {
   }
 }
 
-/** @param {PageView} view */
-function hasIncident({ map }) {
+/** @param {Pick<PageView, 'map'>} view */
+export function hasIncident({ map }) {
   return map.vertices.some(({ verdict }) => verdict !== 'healthy')
 }
 

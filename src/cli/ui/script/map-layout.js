@@ -63,10 +63,8 @@ export function layOut(parts, nameHeights) {
  */
 function wrappingTies({ centers, isCompact }) {
   const { columnMax } = isCompact ? COMPACT : FULL
-  /** @type {Map<number, string[]>} */
-  const columns = new Map()
-  for (const [id, { x }] of [...centers].sort(([, a], [, b]) => a.y - b.y))
-    columns.set(x, [...(columns.get(x) ?? []), id])
+  const topFirst = [...centers].sort(([, a], [, b]) => a.y - b.y).map(([id]) => id)
+  const columns = Map.groupBy(topFirst, (id) => centers.get(id)?.x)
   return [...columns.values()].flatMap((ids) => {
     const perRow = Math.ceil(ids.length / columnMax)
     return ids.flatMap((to, index) => (index % perRow === 0 ? [] : { from: ids[index - 1] ?? to, to }))

@@ -53,11 +53,14 @@ export function showMap(view, predicate) {
  */
 function nameHeights({ vertices }, view) {
   byId('map').className = vertices.length > FULL_VERTICES_MAX ? 'compact' : ''
-  drawList(
-    'vertices',
-    vertices.map((vertex) => cardItem(vertex, view)),
-  )
+  drawCards(vertices, view)
   return [...byId('vertices').querySelectorAll('.name')].map((name) => name.clientHeight)
+}
+
+/** @param {Graph['vertices']} vertices @param {PageView} view */
+function drawCards(vertices, view) {
+  const cards = vertices.map((vertex) => cardItem(vertex, view))
+  drawList('vertices', cards)
 }
 
 function draw() {
@@ -94,10 +97,7 @@ function place(element, point) {
 
 /** @param {Graph} graph @param {Layout} placed @param {PageView} view */
 function drawVertices({ vertices }, { centers }, view) {
-  drawList(
-    'vertices',
-    vertices.map((vertex) => cardItem(vertex, view)),
-  )
+  drawCards(vertices, view)
   const [leftmost] = [...centers].sort(([, a], [, b]) => a.x - b.x || a.y - b.y)
   const stop = centers.has(tabStop ?? '') ? tabStop : leftmost?.[0]
   vertices.forEach(({ id, name, instances }, index) => {

@@ -5,7 +5,7 @@
  */
 import { firstFew, formatGauge, formatNumber, formatTime, PERCENT_GAUGES } from './format.js'
 import { byId, drawTrend, setAttribute, setText } from './lists.js'
-import { failedPercentOf, markOf } from './map-labels.js'
+import { failedPercentOf, hasIncident, markOf } from './map-labels.js'
 
 /** @param {string} id @param {{ value: string, note: string, mark?: Mark | undefined }} total */
 function drawTotal(id, { value, note, mark }) {
@@ -53,14 +53,13 @@ export function drawTotals({ map, nodes, trend }) {
   const calls = figures.reduce((sum, each) => sum + (each.calls ?? 0), 0)
   drawTotal('calls', { value: figures.length === 0 ? '–' : formatNumber(calls), note: '' })
   drawTrend(byId('calls'), trend)
-  const hasCause = map.vertices.some(({ verdict }) => verdict !== 'healthy')
   for (const gauge of /** @type {const} */ (['failed', 'p99', 'lag', 'memoryUsed'])) {
     const ofCards = cardValues(gauge, map)
     const ofNodes = living.flatMap(({ name, marks, figures }) => {
       const value = figures?.[gauge] ?? null
       return value === null ? [] : { name, value, mark: marks[gauge] }
     })
-    const isOnMap = ofCards.length > 0 && (map.nodesWithoutTraffic === 0 || hasCause)
+    const isOnMap = ofCards.length > 0 && (map.nodesWithoutTraffic === 0 || hasIncident({ map }))
     const [worst] = (isOnMap ? ofCards : [...ofCards, ...ofNodes]).sort((a, b) => b.value - a.value)
     if (worst === undefined) drawTotal(gauge, { value: '–', note: '' })
     else {
