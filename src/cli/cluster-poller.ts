@@ -76,8 +76,8 @@ export class ClusterPoller {
 
   /** Asks the oldest nodes about earlier deaths, because they have the longest history. */
   async fetchDeathHistory(signal: AbortSignal): Promise<void> {
-    const ageOf = (member: Member): number => -(startedAt(member) ?? Number.MAX_SAFE_INTEGER)
-    const oldest = this.#client.live.toSorted((a, b) => ageOf(b) - ageOf(a)).slice(0, REPORTERS)
+    const startOf = (member: Member): number => startedAt(member) ?? Number.MAX_SAFE_INTEGER
+    const oldest = this.#client.live.toSorted((a, b) => startOf(a) - startOf(b)).slice(0, REPORTERS)
     await Promise.all(oldest.map(({ name }) => this.fetchReport(name, signal, [this.problems, this.losses])))
   }
 

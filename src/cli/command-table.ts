@@ -233,7 +233,7 @@ export const COMMANDS: readonly Command[] = [
     options: { ...TARGET_OPTIONS, '--all': 'Also stop the group events and shoal/once work of the node' },
     examples: ['npx shoal drain api-1', 'npx shoal drain --local'],
     async run({ parsed, screen, withoutTimeout }, ...args) {
-      screen.beginChange?.()
+      screen.beginChange()
       const target = parseTarget(args, parsed)
       const { service } = target
       const all = flagOption('all', parsed)
@@ -250,7 +250,7 @@ export const COMMANDS: readonly Command[] = [
     options: TARGET_OPTIONS,
     examples: ['npx shoal resume api-1', 'npx shoal resume --local'],
     async run({ parsed, screen, withTarget }, ...args) {
-      screen.beginChange?.()
+      screen.beginChange()
       const target = parseTarget(args, parsed)
       const { resume } = await import('./commands/resume.ts')
       return withTarget(target, (action, node) => resume(action, { node, service: target.service }))
@@ -260,7 +260,7 @@ export const COMMANDS: readonly Command[] = [
     usage: 'forget <node>',
     description: 'Remove a dead member from the member list of every node',
     async run({ screen, withAction }, node) {
-      screen.beginChange?.()
+      screen.beginChange()
       const { forget } = await import('./commands/forget.ts')
       return withAction((action) => forget(action, node))
     },
@@ -275,7 +275,7 @@ export const COMMANDS: readonly Command[] = [
     async run({ parsed, env, screen }, subcommand) {
       if (subcommand !== 'list' && subcommand !== 'rotate')
         throw new CliError('usage', 'unknown subcommand: use keys list or keys rotate')
-      if (subcommand === 'rotate') screen.beginChange?.()
+      if (subcommand === 'rotate') screen.beginChange()
       const options = {
         newKeys: listFrom(env(), 'SHOAL_NEW_KEY') ?? [],
         keepsOld: flagOption('keepOld', parsed),

@@ -55,17 +55,17 @@ export async function runProcess(words: readonly string[]): Promise<void> {
   await runCommand(words, process.env, screen).catch((error: unknown) => {
     const lines = error instanceof CliError ? error.message.split('\n') : [messageOf(error, String(error))]
     if (signalledAt === undefined) for (const line of lines) screen.note(line)
-    // The library throws INVALID_OPTION for a malformed key or name, which is a usage error here.
-    process.exitCode =
-      error instanceof CliError
-        ? error.exitCode
-        : isShoalError(error, 'INVALID_OPTION')
-          ? EXIT_CODES.usage
-          : EXIT_CODES.failed
+    process.exitCode = exitCodeOf(error)
   })
   // The script of a load test may have left a handle open, such as a database connection.
   if (words.some((word) => /^--script(=|$)/.test(word))) {
     for (const stream of [stdout, stderr]) await new Promise((resolve) => stream.write('', resolve))
     process.exit()
   }
+}
+
+function exitCodeOf(error: unknown): number {
+  if (error instanceof CliError) return error.exitCode
+  // The library throws INVALID_OPTION for a malformed key or name, which is a usage error here.
+  return isShoalError(error, 'INVALID_OPTION') ? EXIT_CODES.usage : EXIT_CODES.failed
 }

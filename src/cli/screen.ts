@@ -19,5 +19,5 @@ export interface Screen {
   /** Aborted by Ctrl-C, or when the output can no longer be written. */
   readonly signal: AbortSignal
   /** Declares that the command changes nodes, so a failed write must neither stop it nor change its exit code. */
-  readonly beginChange?: () => void
+  readonly beginChange: () => void
 }

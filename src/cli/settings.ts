@@ -5,6 +5,7 @@
  */
 import { statSync } from 'node:fs'
 import { utf8Encode } from '../base/bytes.ts'
+import { tryOrUndefined } from '../base/errors.ts'
 import { overrideHeaders } from '../base/header-collections.ts'
 import { NAME_BYTES_MAX } from '../base/names.ts'
 import { GOSSIP_PORT } from '../client/view-source.ts'
@@ -91,12 +92,9 @@ export function sameNameWarning({ name }: Settings, nodes: readonly { readonly n
   return `warning: this command has the name of the node '${name}', so that node refuses its calls: ${fix}`
 }
 
+/** Returns false for PEM text and for a missing file. */
 function isRegularFile(path: string): boolean {
-  try {
-    return !path.startsWith('/dev/') && statSync(path).isFile()
-  } catch {
-    return false // The value is PEM text, or the file is missing.
-  }
+  return !path.startsWith('/dev/') && tryOrUndefined(() => statSync(path).isFile()) === true
 }
 
 /** Converts `--timeout` to whole milliseconds. */

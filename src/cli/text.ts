@@ -76,11 +76,6 @@ export function truncate(text: string, width: number): string {
   return `${taken}…`
 }
 
-/** Right-aligns the text to this display width. */
-export function alignRight(text: string, width: number): string {
-  return ' '.repeat(Math.max(0, width - widthOf(text))) + text
-}
-
 export function padTo(text: string, width: number): string {
   return text + ' '.repeat(Math.max(0, width - widthOf(text)))
 }

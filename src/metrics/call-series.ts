@@ -199,9 +199,7 @@ class ByOutcome<Series> {
     }
     const attributes = this.#attributesOf(outcome)
     const key = Object.values(attributes).join(' ')
-    const series = this.#failed.get(key) ?? this.#create(attributes)
-    this.#failed.set(key, series)
-    return series
+    return this.#failed.getOrInsertComputed(key, () => this.#create(attributes))
   }
 
   all(): Series[] {

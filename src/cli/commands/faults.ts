@@ -17,8 +17,8 @@ interface Subscription {
   readonly bootId: string | undefined
   /** The number of the node's faults that were already read or skipped. It is null until the node first answers. */
   count: number | null
-  /** The error code of the last read, if it failed. It prevents repeated messages about the same outage. */
-  failure: string | undefined
+  /** Whether the last read failed. It prevents repeated messages about the same outage. */
+  hasFailed: boolean
 }
 
 /** The delay between two reads, which makes a node with many faults send them in batches. */
@@ -35,7 +35,7 @@ export async function followFaults(action: Context): Promise<void> {
       // A node that was declared dead may come back with faults that have not been printed yet.
       const isLive = client.live.some(({ name }) => name === subscription.node)
       if (isLive) await read(action, rpc, subscription)
-      if (!(await delay(isLive && subscription.failure === undefined ? READ_DELAY_MS : RETRY_MS, screen.signal))) break
+      if (!(await delay(isLive && !subscription.hasFailed ? READ_DELAY_MS : RETRY_MS, screen.signal))) break
     }
   }
   const subscribeToNewNodes = (count: number | null): Subscription[] => {
@@ -45,7 +45,7 @@ export async function followFaults(action: Context): Promise<void> {
     for (const { name: node, tags } of client.live) {
       const bootId = tags[TAG_BOOT_ID]
       if (subscriptions.has(node) && subscriptions.get(node)?.bootId === bootId) continue
-      const subscription = { node, bootId, count, failure: undefined }
+      const subscription = { node, bootId, count, hasFailed: false }
       subscriptions.set(node, subscription)
       added.push(subscription)
     }
@@ -54,7 +54,7 @@ export async function followFaults(action: Context): Promise<void> {
   try {
     const first = subscribeToNewNodes(null)
     await mapNodes([...subscriptions.keys()], (node) => read(action, rpc, subscriptions.get(node) as Subscription))
-    const readable = first.filter(({ failure }) => failure === undefined).length
+    const readable = first.filter(({ hasFailed }) => !hasFailed).length
     if (readable === 0) throw new CliError('failed', 'could not read the faults of any node')
     screen.note(`following the faults of ${pluralize(readable, 'node')}; press Ctrl-C to stop`)
     for (const subscription of first) void follow(subscription)
@@ -85,11 +85,10 @@ async function read({ screen, settings }: Context, rpc: Rpc, subscription: Subsc
       }
       subscription.count = batch.count
     }
-    subscription.failure = undefined
+    subscription.hasFailed = false
   } catch (error) {
-    const failure = failureOf(error)
-    if (subscription.failure === undefined && !screen.signal.aborted)
-      screen.note(`cannot follow the faults of ${node}: ${formatFailure(failure)}`)
-    subscription.failure = failure.code
+    if (!subscription.hasFailed && !screen.signal.aborted)
+      screen.note(`cannot follow the faults of ${node}: ${formatFailure(failureOf(error))}`)
+    subscription.hasFailed = true
   }
 }

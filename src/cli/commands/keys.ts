@@ -8,7 +8,7 @@ import { fingerprintOf, wrapKey } from '../../node/diagnostics/key-transfer.ts'
 import { CliError } from '../cli-error.ts'
 import { delay, formatFailure, mapNodes, type NodeResult } from '../control-client.ts'
 import { RotationClient } from '../keys/rotation-client.ts'
-import { nextRotationStep, type RotationStep } from '../keys/rotation-plan.ts'
+import { nextRotationStep, type RotationGoal, type RotationStep } from '../keys/rotation-plan.ts'
 import type { Screen } from '../screen.ts'
 import type { Settings } from '../settings.ts'
 import { formatNames, jsonLine, pluralize, printTable } from '../text.ts'
@@ -28,11 +28,9 @@ interface Rotation {
   readonly client: RotationClient
   readonly screen: Screen
   readonly newKey: string
-  /** The fingerprints of the keys to remove. */
-  readonly oldKeys: readonly string[]
+  readonly goal: RotationGoal
   /** All keys that this command knows, by fingerprint. */
   readonly knownKeys: ReadonlyMap<string, string>
-  readonly ignoresDead: boolean
   readonly suggest: Settings['suggest']
   /** The latest key state of each node. */
   survey: Survey
@@ -73,24 +71,15 @@ export async function rotateKeys(settings: Settings, screen: Screen, options: Ke
   const knownKeys = new Map(keys.map((key) => [fingerprintOf(key), key]))
   const client = new RotationClient(settings, keys)
   const { suggest } = settings
-  const rotation: Rotation = {
-    client,
-    screen,
-    newKey,
-    oldKeys,
-    knownKeys,
-    ignoresDead,
-    suggest,
-    survey: [],
-    rounds: [],
-  }
+  const goal = { newKey: fingerprintOf(newKey), oldKeys, ignoresDead }
+  const rotation: Rotation = { client, screen, newKey, goal, knownKeys, suggest, survey: [], rounds: [] }
   const removal = oldKeys.length === 0 ? '' : `, and removing ${oldKeys.join(', ')}`
-  screen.note(`switching all nodes to the key ${fingerprintOf(newKey)}${removal}`)
+  screen.note(`switching all nodes to the key ${goal.newKey}${removal}`)
   const stopReason = await runRounds(rotation).finally(() => client.close())
   const { survey, rounds } = rotation
   const others = [...new Set(survey.flatMap(({ value }) => value?.keys.slice(1) ?? []))]
   const done = stopReason === undefined && (keepsOld || others.length === 0)
-  printKeys(survey, screen, settings.json ? { key: fingerprintOf(newKey), done, rounds } : undefined)
+  printKeys(survey, screen, settings.json ? { key: goal.newKey, done, rounds } : undefined)
   if (stopReason !== undefined) {
     const state = rounds.length === 0 ? 'nothing was changed' : 'run the same command again to finish'
     if (screen.signal.aborted) screen.note(`interrupted; ${state}`)
@@ -110,7 +99,7 @@ export async function rotateKeys(settings: Settings, screen: Screen, options: Ke
 
 /** Resolves with undefined when the rotation is complete, and otherwise with the reason why it stopped. */
 async function runRounds(rotation: Rotation): Promise<string | undefined> {
-  const { client, screen, newKey, oldKeys, ignoresDead, suggest, rounds } = rotation
+  const { client, screen, goal, suggest, rounds } = rotation
   let resurveys = 0
   let isSettled = false
   while (rounds.length < ROUNDS_MAX) {
@@ -120,7 +109,7 @@ async function runRounds(rotation: Rotation): Promise<string | undefined> {
       if (rounds.length === 0) throw error
       return messageOf(error, 'no node answers').replace(/\n\s*/g, '; ')
     }
-    const step = nextRotationStep(rotation.survey, { newKey: fingerprintOf(newKey), oldKeys, ignoresDead }, suggest)
+    const step = nextRotationStep(rotation.survey, goal, suggest)
     if (step.type === 'done') return undefined
     if (screen.signal.aborted) return 'interrupted'
     if (!('nodes' in step)) {
@@ -156,19 +145,19 @@ async function runRound(rotation: Rotation, round: Round): Promise<string[]> {
 }
 
 async function applyRound(
-  { client, newKey, oldKeys, knownKeys, survey }: Rotation,
+  { client, newKey, goal, knownKeys, survey }: Rotation,
   type: Round['type'],
   node: string,
 ): Promise<NodeResult<void>> {
   const nodeKeys = survey.find((each) => each.node === node)?.value?.keys ?? []
-  if (type === 'use') return client.call(node, ['useKey', fingerprintOf(newKey)])
+  if (type === 'use') return client.call(node, ['useKey', goal.newKey])
   if (type === 'add') {
     const within = nodeKeys.map((key) => knownKeys.get(key)).find((key) => key !== undefined)
     if (within !== undefined) return client.call(node, ['addKey', wrapKey(newKey, { within })])
     const message = 'the node has none of the keys in SHOAL_KEYS'
     return { node, error: { code: 'OTHER_KEYS', message, executed: 'no' } }
   }
-  for (const key of nodeKeys.filter((each) => oldKeys.includes(each))) {
+  for (const key of nodeKeys.filter((each) => goal.oldKeys.includes(each))) {
     const answer = await client.call(node, ['removeKey', key])
     if (answer.error !== undefined) return answer
   }

@@ -1,9 +1,8 @@
 /** The `services` command lists the service instances and consumer groups of the cluster as tables or as JSON. */
 
 import { splitBy } from '../../base/group-by.ts'
-import { isBuiltIn } from '../../base/names.ts'
+import { EVENTS_SERVICE, isBuiltIn } from '../../base/names.ts'
 import type { ClusterClient } from '../../client/cluster-client.ts'
-import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.ts'
 import type { Instance } from '../../registry/index.ts'
 import { CliError } from '../cli-error.ts'
 import { groupsOf } from '../consumer-groups.ts'

@@ -65,14 +65,11 @@ export async function* pollChanges(
 }
 
 function memberChanges(before: ReadonlyMap<string, Member>, members: readonly Member[]): Change[] {
-  const changes: Change[] = []
-  for (const member of members) {
+  return members.flatMap((member): Change | [] => {
     const what = changeOf(before.get(member.name), member)
-    if (what === undefined) continue
-    const { name, address } = member
-    changes.push({ kind: 'member', what, name, detail: address, fields: describeMember(member) })
-  }
-  return changes
+    if (what === undefined) return []
+    return { kind: 'member', what, name: member.name, detail: member.address, fields: describeMember(member) }
+  })
 }
 
 /** Returns a one-word name for the change, or undefined if the member is unchanged. */

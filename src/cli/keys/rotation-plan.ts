@@ -5,11 +5,11 @@
  */
 import type { KeyState } from '../../node/diagnostics/control.ts'
 import type { NodeResult } from '../control-client.ts'
-import { createSuggest, type Suggest } from '../suggestion.ts'
+import type { Suggest } from '../suggestion.ts'
 import { formatNames } from '../text.ts'
 
 /** All keys are given as fingerprints. */
-interface RotationGoal {
+export interface RotationGoal {
   readonly newKey: string
   /** Only these keys are removed, because any other key may belong to a concurrent rotation by another operator. */
   readonly oldKeys: readonly string[]
@@ -25,7 +25,7 @@ export type RotationStep =
 export function nextRotationStep(
   survey: readonly NodeResult<KeyState>[],
   { newKey, oldKeys, ignoresDead }: RotationGoal,
-  suggest: Suggest = createSuggest(),
+  suggest: Suggest,
 ): RotationStep {
   const failed = survey.filter(({ error }) => error !== undefined)
   if (failed.length > 0) {

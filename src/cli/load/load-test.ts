@@ -46,6 +46,10 @@ export async function loadTest(
   const ended = new AbortController()
   const signal = AbortSignal.any([screen.signal, ended.signal])
   let refusal: Error | undefined
+  const refuse = (error: Error): void => {
+    refusal ??= error
+    ended.abort()
+  }
   await using caller = await Caller.connect(view, settings, options)
   const onFailure = ({ code, executed, message }: Failure, { origin = 'the call' }: Arguments): void => {
     if (executed !== 'no' || !FINAL_CODES.has(code)) return
@@ -54,8 +58,7 @@ export async function loadTest(
     const problem = isStream
       ? `${options.service}.${options.method} returns a stream, and bench cannot test streams: choose a method that returns a single value`
       : `${origin} was refused: ${code}: ${message}`
-    refusal ??= new CliError('failed', problem)
-    ended.abort()
+    refuse(new CliError('failed', problem))
   }
   const call = (args: Arguments): SentCall => caller.call(args)
   const generator = new LoadGenerator({
@@ -70,10 +73,7 @@ export async function loadTest(
   void followInstances(view, options.service, signal, (change) => results.addChange(generator.elapsedMs, change))
   const stopProgress = showProgress(screen, generator, results)
   if (!signal.aborted) {
-    const running = generator.run().catch((error: Error) => {
-      refusal ??= error
-      ended.abort()
-    })
+    const running = generator.run().catch(refuse)
     await Promise.race([once(signal, 'abort'), running])
   }
   const report = createReport(generator, results)

@@ -4,6 +4,7 @@
  */
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { tryOrUndefined } from '../../base/errors.ts'
 import type { Environment } from '../../node/options/environment.ts'
 
 export interface Launch {
@@ -92,9 +93,6 @@ function spellingOf(name: string, env: Environment): string {
 }
 
 function isFile(path: string): boolean {
-  try {
-    return statSync(path).isFile()
-  } catch {
-    return false // A folder in PATH may be missing or unreadable.
-  }
+  // A folder in PATH may be missing or unreadable.
+  return tryOrUndefined(() => statSync(path).isFile()) === true
 }

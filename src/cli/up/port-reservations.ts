@@ -10,6 +10,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { tryOrUndefined } from '../../base/errors.ts'
 import { isPortUnavailable } from '../../base/port-range.ts'
 import { CliError } from '../cli-error.ts'
 
@@ -93,11 +94,7 @@ async function mayBind(socket: ReturnType<typeof createServer> | Socket): Promis
 }
 
 function localAddresses(): string[] {
-  const always = ['0.0.0.0', '::', '127.0.0.1', '::1']
-  try {
-    const own = Object.values(networkInterfaces()).flatMap((list) => list?.map(({ address }) => address) ?? [])
-    return [...new Set([...always, ...own])]
-  } catch {
-    return always // Some sandboxes do not allow listing the interfaces.
-  }
+  const interfaces = tryOrUndefined(networkInterfaces) ?? {} // Some sandboxes do not allow listing the interfaces.
+  const own = Object.values(interfaces).flatMap((list) => list?.map(({ address }) => address) ?? [])
+  return [...new Set(['0.0.0.0', '::', '127.0.0.1', '::1', ...own])]
 }

@@ -24,5 +24,6 @@ export function recordingScreen(columns: number = Number.POSITIVE_INFINITY): Rec
     print: (line) => printed.push(line),
     note: (line) => notes.push(line),
     signal: ended.signal,
+    beginChange: () => {},
   }
 }

@@ -3,6 +3,7 @@ import { afterEach, expect, it } from 'vitest'
 import { Emitter } from '../../../src/base/emitter.ts'
 import { parseValue } from '../../../src/cli/commands/call.ts'
 import { nextRotationStep } from '../../../src/cli/keys/rotation-plan.ts'
+import { createSuggest } from '../../../src/cli/suggestion.ts'
 import type { ShoalNode } from '../../../src/index.ts'
 import type { FaultBatch } from '../../../src/node/diagnostics/fault-log.ts'
 import { runOnce } from '../../../src/once/index.ts'
@@ -142,7 +143,7 @@ it('a fault still counts as unhandled if only the fault log receives it', () => 
 it('a key rotation starts a round only after every known node has finished the previous round', () => {
   const has = (node: string, keys: string[], live: string[] = []) => ({ node, value: { keys, live, dead: [] } })
   const step = (...survey: Parameters<typeof nextRotationStep>[0]) =>
-    nextRotationStep(survey, { newKey: 'new', oldKeys: ['old'], ignoresDead: false })
+    nextRotationStep(survey, { newKey: 'new', oldKeys: ['old'], ignoresDead: false }, createSuggest())
   expect(step(has('a', ['new', 'old']), has('b', ['old']))).toEqual({ type: 'add', nodes: ['b'] })
   expect(step(has('a', ['new']), has('b', ['old', 'new']))).toEqual({ type: 'use', nodes: ['b'] })
   expect(step(has('a', ['new', 'old'], ['a', 'stranger'])).type).toBe('unsettled')
