@@ -5,19 +5,18 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { isDeepStrictEqual } from 'node:util'
+import { isPlainObject } from '../../base/value-kinds.ts'
 import type { NodeClock } from '../../index.ts'
-import { isPlainObject } from '../plain-data.ts'
+import type { AlarmId } from '../stores/store.ts'
 import { alarmsOf, keepAlarms, runChange } from './alarms.ts'
 
 /** A due alarm that is set again becomes this much earlier, so that its time differs while it keeps its age. */
 const STEP_MS = 0.001
 
 /** One call of an alarm's handler. */
-export interface AlarmCall {
+export interface AlarmCall extends AlarmId {
   /** The table of the key. It is cleared when the handler ends, because work that it has started keeps its context. */
   table: object | undefined
-  readonly key: string
-  readonly name: string
   /** The time for which the handler was called, and the times that its own changes have left. */
   readonly times: Set<number | undefined>
 }

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { invalidInput } from '../../base/errors.ts'
 import { describe } from '../../base/names.ts'
-import { isPlainObject } from '../plain-data.ts'
+import { isPlainObject } from '../../base/value-kinds.ts'
 
 /** The names in the field `$alarms` of a state. */
 export type AlarmName<State> = unknown extends State

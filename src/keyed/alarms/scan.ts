@@ -1,6 +1,6 @@
 /** One pass over all due rows of a store, which can take several polls. It counts the due alarms and their age. */
 import type { NodeClock } from '../../index.ts'
-import { type DueRow, idOf } from '../stores/store.ts'
+import { type AlarmId, type DueRow, idOf } from '../stores/store.ts'
 
 export const OVERDUE_MS = 60_000
 /** The age of further alarms with the time 0 is not measured. */
@@ -11,9 +11,7 @@ const TRACKED_MAX = 100_000
  */
 const NO_HANDLER = '(no handler)'
 
-export interface DueAlarm {
-  readonly key: string
-  readonly name: string
+export interface DueAlarm extends AlarmId {
   readonly time: number
 }
 

@@ -4,7 +4,7 @@
  */
 import { isMap, isSet, isTypedArray } from 'node:util/types'
 import { invalidInput, tryOrUndefined } from '../../base/errors.ts'
-import { isPlainObject } from '../plain-data.ts'
+import { isPlainObject } from '../../base/value-kinds.ts'
 import { digest } from './receipts.ts'
 
 /**
