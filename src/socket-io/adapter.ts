@@ -311,10 +311,8 @@ class ShoalAdapter extends Adapter {
   #collect({ flags }: BroadcastOptions, answer: Answer, begin: Begin, onTimeout?: () => void): Promise<void> {
     return new Promise((resolve) => {
       let missing = 0
-      let isWaiting = true
       const end = (): void => {
         clearTimeout(timer)
-        isWaiting = false
         this.#waits.delete(end)
         resolve()
       }
@@ -323,14 +321,13 @@ class ShoalAdapter extends Adapter {
         if (missing === 0) end()
       }
       const handleTimeout = (): void => {
-        isWaiting = false
         this.#waits.delete(end)
         onTimeout?.()
       }
       const timer = setTimeout(handleTimeout, Number(flags?.timeout) || RESPONSE_TIMEOUT_MS).unref()
       this.#waits.add(end)
       begin(expect, (value) => {
-        if (!isWaiting) return
+        if (!this.#waits.has(end)) return
         answer(value)
         expect(-1)
       })
