@@ -2,7 +2,8 @@
 
 export { authorizeEvents } from './event-authorization.ts'
 export type { PublishOptions, ReceiptOptions, SubscribeOptions } from './event-options.ts'
-export { type EventHandlers, type EventRef, type EventStats, Events, type PublishInSpan } from './events.ts'
+export { type EventHandlers, type EventRef, type EventStats, Events } from './events.ts'
+export type { PublishInSpan } from './events-parts.ts'
 export type { DeadLetter, DeadLetterHook } from './groups/dead-letters.ts'
 export type { GroupBacklog } from './groups/group-backlogs.ts'
 export { EVENTS_RELAY } from './handler-call.ts'

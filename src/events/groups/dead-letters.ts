@@ -1,8 +1,7 @@
 /** Reports the held events that this node gives up: each one to the dead-letter hooks, and all of them as a fault. */
 import { inIsolatedContext } from '../../base/async-context.ts'
-import type { Clock } from '../../base/clock.ts'
 import type { Deadlines } from '../../base/deadlines.ts'
-import { asError, RpcError, type ShoalError } from '../../base/errors.ts'
+import { asError, RpcError } from '../../base/errors.ts'
 import { createFault, FaultLimiter } from '../../base/faults.ts'
 import { LinkedList } from '../../base/linked-list.ts'
 import type { MemoryBudget } from '../../base/memory-budget.ts'
@@ -11,6 +10,7 @@ import { ignoreRejection, within } from '../../base/promises.ts'
 import type { PayloadCodec } from '../../rpc/index.ts'
 import type { DropCounter } from '../diagnostics/drop-counter.ts'
 import { decodeDataLeniently } from '../event-data.ts'
+import type { EventsParts } from '../events-parts.ts'
 import type { GiveUpReason, HeldEntry } from './held-events.ts'
 
 /** An event that a node held for a consumer group, and has given up. */
@@ -47,15 +47,12 @@ interface Registration {
   running: number
 }
 
-interface DeadLettersParts {
-  readonly node: string
+interface DeadLettersParts extends Pick<EventsParts, 'node' | 'clock' | 'onFault'> {
   readonly budget: MemoryBudget
-  readonly clock: Clock
   /** The dead letters own this list, and close it. */
   readonly deadlines: Deadlines
   readonly codec: PayloadCodec
   readonly drops: DropCounter
-  readonly onFault: (fault: ShoalError) => void
 }
 
 /** How long `close` waits for running hooks. */

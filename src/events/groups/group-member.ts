@@ -2,17 +2,10 @@
  * Chooses the node that receives an event for a consumer group. If that node has several members of the group,
  * `subscribers.ts` chooses among them.
  */
-import { type Random, randomInt } from '../../base/random.ts'
+import { randomInt } from '../../base/random.ts'
+import type { EventsParts } from '../events-parts.ts'
 
-export interface MemberChoiceParts {
-  /** Name of this node. */
-  readonly node: string
-  readonly random: Random
-  readonly registry: {
-    /** Whether the failure detector suspects the node. */
-    isSuspect(node: string): boolean
-  }
-}
+export type MemberChoiceParts = Pick<EventsParts, 'node' | 'random' | 'registry'>
 
 /**
  * Returns the local node if it is a candidate and `localFirst` is set. Otherwise returns a random node, preferring

@@ -4,12 +4,10 @@
  * A group that subscribed after an event gets no replay, because it may have loaded the event's result from a database.
  */
 import { inIsolatedContext } from '../../base/async-context.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Timer } from '../../base/clock.ts'
 import { tryOrUndefined } from '../../base/errors.ts'
-import type { MemoryBudget } from '../../base/memory-budget.ts'
 import type { StoredEvent } from '../delivery.ts'
-import type { DropCounter } from '../diagnostics/drop-counter.ts'
-import type { SubscriptionIndex } from './subscription-index.ts'
+import type { ReplayParts } from './late-subscribers.ts'
 
 const STARTING_MS = 30_000
 /** The memory for all kept events, and the approximate memory of one without its data and headers. */
@@ -31,24 +29,15 @@ export interface EarlyEvent {
   readonly groups: Map<string, 'addressed' | 'missed'>
 }
 
-interface EarlyEventsParts {
-  readonly clock: Clock
-  readonly budget: MemoryBudget
-  readonly index: SubscriptionIndex
-  readonly drops: DropCounter
-  readonly isOpen: () => boolean
-  readonly send: (stored: StoredEvent, node: string, group: string, retries: number) => void
-}
-
 export class EarlyEvents {
-  readonly #parts: EarlyEventsParts
+  readonly #parts: ReplayParts
   readonly #endsAt: number
   /** By event name. */
   readonly #kept = new Map<string, EarlyEvent[]>()
   #bytes = 0
   #timer: Timer | undefined
 
-  constructor(parts: EarlyEventsParts) {
+  constructor(parts: ReplayParts) {
     this.#parts = parts
     this.#endsAt = parts.clock.monotonicMs() + STARTING_MS
   }
