@@ -6,7 +6,7 @@
 import { branchesOf, typesOf } from '../../base/schemas/json-schema.ts'
 import type { Route } from '../routes.ts'
 import { JSON_TYPE, MULTIPART_TYPE } from '../values.ts'
-import type { Inbound, InboundBody } from './inbound.ts'
+import { type Inbound, type InboundBody, withHeader } from './inbound.ts'
 
 /** What a framework has kept of a body. */
 export interface Kept {
@@ -35,8 +35,7 @@ export function withKeptBody(inbound: Inbound, kept: Kept, fix: string): Inbound
   // The framework has decoded the body's own charset, and the text is encoded again as UTF-8.
   const isDecoded = kept.body !== undefined && !(kept.body instanceof Uint8Array)
   if (!isDecoded || !OTHER_CHARSET.test(type)) return { ...inbound, body }
-  const decodedType = type.replace(OTHER_CHARSET, '')
-  return { ...inbound, body, header: (name) => (name === 'content-type' ? decodedType : inbound.header(name)) }
+  return withHeader({ ...inbound, body }, 'content-type', type.replace(OTHER_CHARSET, ''))
 }
 
 /** Returns bytes or parsed JSON with the content of `body`, including any changes that middleware has made to it. */

@@ -12,7 +12,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import { markOwned } from '../../base/owned-bytes.ts'
-import { type BodyStream, bodyLost, streamOnDemand } from '../input/body-bytes.ts'
+import { bodyLost, streamOnDemand } from '../input/body-bytes.ts'
 import { JSON_TYPE, MULTIPART_TYPE } from '../values.ts'
 
 const AHEAD_BYTES_MAX = 1_048_576
@@ -27,17 +27,16 @@ const DECODED =
   'setEncoding has replaced bytes of the request body that are not valid text; do not call it on the request'
 
 type ResponseState = Pick<ServerResponse, 'headersSent' | 'statusCode'>
-const NO_RESPONSE: ResponseState = { headersSent: false, statusCode: 200 }
 
 export class SharedBody {
-  readonly #source: BodyStream
+  readonly #source: Readable
   readonly #response: ResponseState
   readonly #contentLength: string | undefined
   readonly #wasFlowing: boolean
-  readonly #onRefused: (() => void) | undefined
+  readonly #onRefused: () => void
   readonly #queue: (Buffer | string)[] = []
   #queuedBytes = 0
-  #copy: BodyStream | undefined
+  #copy: Readable | undefined
   #isChunkWanted = false
   /** The gateway's parsers need bytes, but a handler may expect the strings that middleware has decoded. */
   #keepsText = false
@@ -54,12 +53,7 @@ export class SharedBody {
   #turn: 'scheduled' | 'running' | undefined
 
   /** Pauses a flowing source until `open` or `release`. `onRefused` is called if an observer has refused the body. */
-  constructor(
-    source: BodyStream,
-    contentLength?: string,
-    response: ResponseState = NO_RESPONSE,
-    onRefused?: () => void,
-  ) {
+  constructor(source: Readable, contentLength: string | undefined, response: ResponseState, onRefused: () => void) {
     this.#onRefused = onRefused
     this.#source = source
     this.#response = response
@@ -68,7 +62,7 @@ export class SharedBody {
     if (this.#wasFlowing) source.pause()
   }
 
-  get source(): BodyStream {
+  get source(): Readable {
     return this.#source
   }
 
@@ -83,7 +77,7 @@ export class SharedBody {
   }
 
   /** Returns the stream for the gateway to read. A reader that takes chunks on demand is also safe from later observers. */
-  open(isUpload: boolean, contentType = ''): BodyStream {
+  open(isUpload: boolean, contentType = ''): Readable {
     const isMultipart = MULTIPART_TYPE.test(contentType)
     const isReadOnDemand = isUpload || isMultipart
     const source = this.#source
@@ -147,7 +141,7 @@ export class SharedBody {
     const observers = listeners.filter((listener) => listener !== this.#handleData && listener !== this.#advance)
     if (this.#isPaused && observers.length === 1) this.#source.off('data', observers[0] as () => void)
     this.release()
-    this.#onRefused?.()
+    this.#onRefused()
   }
 
   /**
@@ -203,12 +197,12 @@ export class SharedBody {
 }
 
 /** Node.js allocates each chunk of such a request. An injected request or the stream of a hook may reuse its buffers. */
-function isFromSocket(source: BodyStream): boolean {
+function isFromSocket(source: Readable): boolean {
   return ((source as Partial<IncomingMessage>).socket?.bytesRead ?? 0) > 0
 }
 
 /** Whether middleware has replaced a method through which it can see the chunks. */
-function isIntercepted({ push, read, emit, on }: BodyStream): boolean {
+function isIntercepted({ push, read, emit, on }: Readable): boolean {
   const { prototype } = Readable
   return push !== prototype.push || read !== prototype.read || emit !== prototype.emit || on !== prototype.on
 }

@@ -9,11 +9,8 @@ export interface BodyLimits {
   readonly memory: Pick<BodyMemory, 'addBytes'>
 }
 
-/** An unread body. */
-export type BodyStream = Readable
-
 /** An unread body, or the bytes that a framework has already read. */
-export type BodySource = BodyStream | Uint8Array
+export type BodySource = Readable | Uint8Array
 
 export const NO_BYTES: Buffer = Buffer.alloc(0)
 const CHANGES = ['readable', 'end', 'close']

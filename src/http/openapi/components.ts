@@ -4,7 +4,12 @@ import { NATIVE, OPAQUE } from '../json-schema.ts'
 import { toJson } from '../values.ts'
 
 /** Copies a part of a schema, and rewrites its references for the document. */
-type Embed = (part: JsonSchema) => JsonSchema
+export type Embed = (part: JsonSchema) => JsonSchema
+
+export const STRING: JsonSchema = { type: 'string' }
+export const BINARY: JsonSchema = { type: 'string', format: 'binary' }
+/** Stands for a schema that cannot be converted to JSON Schema. */
+export const OPEN: JsonSchema = { type: 'object', additionalProperties: {} }
 
 const PATH = '#/components/schemas/'
 
@@ -49,14 +54,12 @@ export class Components {
    * spelling. So can the input `Order` and the output `OrderInput`. Later names then get a number.
    */
   #nameOf(prefix: string, key: string, suffix: string): string {
-    const identity = JSON.stringify([prefix, key, suffix])
-    const known = this.#names.get(identity)
-    if (known !== undefined) return known
-    const spelling = `${prefix}${key}${suffix}`.replace(/[^\w.-]/g, '_')
-    const taken = new Set(this.#names.values())
-    let name = spelling
-    for (let count = 2; taken.has(name); count++) name = `${spelling}_${count}`
-    this.#names.set(identity, name)
-    return name
+    return this.#names.getOrInsertComputed(JSON.stringify([prefix, key, suffix]), () => {
+      const spelling = `${prefix}${key}${suffix}`.replace(/[^\w.-]/g, '_')
+      const taken = new Set(this.#names.values())
+      let name = spelling
+      for (let count = 2; taken.has(name); count++) name = `${spelling}_${count}`
+      return name
+    })
   }
 }

@@ -3,17 +3,17 @@
 import { branchesOf, type JsonSchema, resolved, typesOf, unionOf } from '../../base/schemas/json-schema.ts'
 import { MULTIPART, URL_ENCODED } from '../input/body.ts'
 import { isFileHead } from '../input/forms.ts'
-import { NATIVE } from '../json-schema.ts'
+import { fieldsOf, NATIVE } from '../json-schema.ts'
 import type { Route } from '../routes.ts'
+import { BINARY, type Embed } from './components.ts'
 
-const BINARY: JsonSchema = { type: 'string', format: 'binary' }
 const DEEP_OBJECT = { style: 'deepObject', explode: true }
 
 /** Returns the form media types of an ordinary route. `body` is the schema of its JSON body. */
-export function formContentOf(route: Route, body: JsonSchema, embed: (schema: JsonSchema) => JsonSchema): object {
+export function formContentOf(route: Route, body: JsonSchema, embed: Embed): object {
   if (!route.forms || route.isSingleValue) return {}
   const root = route.input ?? body
-  const fields = branchesOf(body, root).flatMap(({ properties = {} }) => Object.entries(properties))
+  const fields = fieldsOf(body, root)
   const texts = fields.filter(([, schema]) => binaryOf(schema, root) === undefined)
   // Without this, a client would send an object as JSON text, or as fields without the object's name.
   const objects = texts.filter(([, schema]) => valuesIn(schema, root).some((one) => typesOf(one).includes('object')))
@@ -33,8 +33,7 @@ export function uploadContentOf(route: Route): object {
 /** Returns the input field of an upload route that receives the name and media type of a form's file. */
 export function uploadFieldOf({ input = {}, definition, forms }: Route): string | undefined {
   if (!definition.schemas?.upload || !forms || forms === 'raw') return undefined
-  const fields = branchesOf(input).flatMap(({ properties = {} }) => Object.entries(properties))
-  return fields.find(([, schema]) => branchesOf(schema, input).some(isFileHead))?.[0]
+  return fieldsOf(input).find(([, schema]) => branchesOf(schema, input).some(isFileHead))?.[0]
 }
 
 /** Returns a copy of an object schema in which the fields that take files are binary parts. */

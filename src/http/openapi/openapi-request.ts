@@ -4,14 +4,8 @@ import { branchesOf, type JsonSchema, resolved, unionOf } from '../../base/schem
 import { isList, isObject, type Shape, shapeOf } from '../input/shape.ts'
 import { BYTES } from '../responses/replies.ts'
 import type { Route } from '../routes.ts'
+import { BINARY, type Embed, OPEN, STRING } from './components.ts'
 import { formContentOf, uploadContentOf, uploadFieldOf } from './openapi-forms.ts'
-
-/** Copies a part of the input schema, and rewrites its references for the document. */
-type Embed = (schema: JsonSchema) => JsonSchema
-
-const STRING = { type: 'string' }
-const BINARY = { type: 'string', format: 'binary' }
-const OPEN: JsonSchema = { type: 'object', additionalProperties: {} }
 
 export function requestOf(route: Route, embed: Embed): { parameters: object[]; requestBody?: object } {
   const { verb, params, isSingleValue, input = OPEN, definition, converter } = route

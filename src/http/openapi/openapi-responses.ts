@@ -1,14 +1,15 @@
 /** Describes the responses of a route for the OpenAPI document: every status, with the media types that it can have. */
 
-import { branchesOf, type JsonSchema, typesOf } from '../../base/schemas/json-schema.ts'
+import type { JsonSchema } from '../../base/schemas/json-schema.ts'
 import { runSchemaSync } from '../../base/schemas/run-schema.ts'
 import type { StandardSchemaV1 } from '../../rpc/index.ts'
-import { NATIVE } from '../json-schema.ts'
+import { kindsOf } from '../json-schema.ts'
 import { EVENTS } from '../responses/event-source.ts'
 import { PROBLEM_TYPE, statusTextOf } from '../responses/problem.ts'
 import { BYTES, hasBody } from '../responses/replies.ts'
 import { LINES } from '../responses/stream-replies.ts'
 import type { Route } from '../routes.ts'
+import { BINARY, STRING } from './components.ts'
 
 type Content = Record<string, { readonly schema: JsonSchema }>
 
@@ -21,8 +22,6 @@ interface ResponseObject {
   readonly headers?: object
 }
 
-const STRING = { type: 'string' }
-const BINARY = { type: 'string', format: 'binary' }
 const PATH = { type: 'array', items: { type: ['string', 'integer'] } }
 const ISSUE = { type: 'object', required: ['path', 'message'], properties: { path: PATH, message: STRING } }
 
@@ -117,7 +116,7 @@ function contentOf({ type, isRaw, output, definition }: Route, schema: JsonSchem
   const raw = isRaw === false ? {} : { [type ?? BYTES]: { schema: BINARY } }
   if (definition.kind === 'stream')
     return { ...raw, [LINES]: { schema }, 'application/jsonl': { schema }, [EVENTS]: { schema } }
-  const kinds = branchesOf(output).flatMap((one) => one[NATIVE] ?? typesOf(one))
+  const kinds = kindsOf(output)
   const isJson = (kind: unknown): boolean => kind !== 'bytes' && (kind !== 'string' || type === undefined)
   const mayBeJson = kinds.length === 0 ? type === undefined : kinds.some(isJson)
   return { ...(mayBeJson && { 'application/json': { schema } }), ...raw }

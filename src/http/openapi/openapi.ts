@@ -3,7 +3,7 @@
 import { tryOrUndefined } from '../../base/errors.ts'
 import type { JsonSchema } from '../../base/schemas/json-schema.ts'
 import type { Route } from '../routes.ts'
-import { Components } from './components.ts'
+import { Components, OPEN } from './components.ts'
 import { requestOf } from './openapi-request.ts'
 import { PROBLEM, responsesOf } from './openapi-responses.ts'
 
@@ -13,8 +13,6 @@ export interface OpenApiInfo {
   readonly version: string
   readonly description?: string | undefined
 }
-
-const OPEN: JsonSchema = { type: 'object', additionalProperties: {} }
 
 export function documentOf(routes: readonly Route[], given: OpenApiInfo): Record<string, unknown> {
   // Configuration libraries return proxies, which `structuredClone` refuses.

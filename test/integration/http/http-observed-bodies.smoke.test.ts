@@ -86,9 +86,13 @@ it('a connection serves its next request after a handler has left an upload unre
   expect(responses.match(/200 OK/g)).toHaveLength(2)
 })
 
+function sharedBodyOf(source: Readable): SharedBody {
+  return new SharedBody(source, undefined, { headersSent: false, statusCode: 200 }, ignore)
+}
+
 it('an upload that middleware has decoded for the handler arrives as strings', async () => {
   const source = new PassThrough({ encoding: 'utf8' }).end('caf\uFFFD')
-  expect(await new SharedBody(source).open(true).toArray()).toEqual(['caf\uFFFD'])
+  expect(await sharedBodyOf(source).open(true).toArray()).toEqual(['caf\uFFFD'])
 })
 
 it.each([
@@ -99,14 +103,14 @@ it.each([
   async (_name, options, items) => {
     const source = new PassThrough(options).pause().on('data', ignore)
     for (const item of items) source.write(item)
-    expect(await new SharedBody(source.end()).open(true).toArray()).toEqual(items)
+    expect(await sharedBodyOf(source.end()).open(true).toArray()).toEqual(items)
   },
 )
 
 it('observed JSON without a declared length arrives if middleware has put its first chunk back', async () => {
   const source = new PassThrough().end('{}').pause().on('data', ignore)
   source.unshift(source.read(1))
-  const chunks = await new SharedBody(source).open(false, 'application/json; charset=utf-8').toArray()
+  const chunks = await sharedBodyOf(source).open(false, 'application/json; charset=utf-8').toArray()
   expect(chunks.join('')).toBe('{}')
 })
 
@@ -116,7 +120,7 @@ describe('while the handler does not read', () => {
   it('an observer waits after about 1 MiB, and receives the rest on release', async () => {
     let count = 0
     const source = largeBody().on('data', () => count++)
-    const shared = new SharedBody(source)
+    const shared = sharedBodyOf(source)
     shared.open(true)
     await nextTurn()
     expect(count).toBe(4)
@@ -127,7 +131,7 @@ describe('while the handler does not read', () => {
 
   it('a reader that cannot be paused fails the upload instead of filling the memory', async () => {
     const source = largeBody()
-    const copy = new SharedBody(source).open(true)
+    const copy = sharedBodyOf(source).open(true)
     await source.toArray()
     expect(copy.errored).toMatchObject({ detail: expect.stringContaining('ahead of the handler') })
   })
