@@ -20,7 +20,6 @@ export function remoteFailureToPayload(codec: PayloadCodec, failure: RemoteFailu
 
 /** Returns `undefined` for an empty or malformed payload. Data that a `from` function rejects gives a ValueError. */
 export function remoteFailureFromPayload(codec: PayloadCodec, payload: Uint8Array): RemoteFailure | undefined {
-  if (payload.length === 0) return undefined
   const parts = tryDecode(codec, payload)
   if (parts instanceof RevivalError)
     return { name: 'ValueError', message: `the data of the error could not be read: ${parts.message}` }
@@ -44,7 +43,7 @@ export function refusalToPayload(codec: PayloadCodec, data: RefusalData | undefi
 }
 
 export function refusalFromPayload(codec: PayloadCodec, payload: Uint8Array): RefusalData | undefined {
-  const parts = payload.length === 0 ? undefined : tryDecode(codec, payload)
+  const parts = tryDecode(codec, payload)
   if (!Array.isArray(parts) || parts[0] !== null) return undefined
   const data = parts[3] as { readonly issues?: unknown } | null | undefined
   return { issues: schemaFaults(data?.issues) }
@@ -65,8 +64,7 @@ export function detailsToPayload(codec: PayloadCodec, details: ErrorDetails, byt
 
 /** Leaves out the fields that are invalid. `RpcError` truncates a reason that is too long. */
 export function detailsFromPayload(codec: PayloadCodec, code: CallErrorCode, payload: Uint8Array): ErrorDetails {
-  const details = payload.length === 0 ? undefined : tryDecode(codec, payload)
-  const { limit, reason, statedName } = Object(details) as Readonly<Record<string, unknown>>
+  const { limit, reason, statedName } = Object(tryDecode(codec, payload)) as Readonly<Record<string, unknown>>
   return {
     limit: code === 'OVERLOADED' && (limit === 'method' || limit === 'adaptive') ? limit : undefined,
     reason: typeof reason === 'string' ? reason : undefined,
@@ -84,6 +82,7 @@ function tryEncode(codec: PayloadCodec, value: unknown, bytesMax: number): Uint8
 }
 
 function tryDecode(codec: PayloadCodec, payload: Uint8Array): unknown {
+  if (payload.length === 0) return undefined
   try {
     return codec.decode(payload)
   } catch (error) {

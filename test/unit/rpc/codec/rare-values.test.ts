@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { DECODED_BYTES_MAX } from '../../../../src/base/msgpack-scan.ts'
 import { MsgpackCodec, PlainCodec } from '../../../../src/rpc/codec/codec.ts'
 import { Extension } from '../../../../src/rpc/codec/extensions.ts'
+import { JsonResults } from '../../../../src/rpc/codec/json-results.ts'
 import { NOT_PLAIN, PlainReader } from '../../../../src/rpc/codec/reader.ts'
 import { DEPTH_MAX } from '../../../../src/rpc/codec/values.ts'
 import { PlainWriter } from '../../../../src/rpc/codec/writer.ts'
@@ -43,7 +44,7 @@ describe('a value of a rare type', () => {
   ])('does not take its payload off the fast path: %s', (_what, rare) => {
     const value = [{ id: 1, rare }, 'after it']
     const bytes = Uint8Array.from(reference.encode(value, 'v'))
-    expect(new PlainWriter(100_000, reference).tryWrite(value)).toEqual(bytes)
+    expect(new PlainWriter(reference).tryWrite(value, new JsonResults(), 'plain', 100_000)).toEqual(bytes)
     expect(read(bytes)).toStrictEqual(reference.decode(bytes))
   })
 
