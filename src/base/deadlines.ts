@@ -6,7 +6,7 @@
  */
 import { type Clock, systemClock, type Timer } from './clock.ts'
 import { TIMER_MS_MAX } from './options.ts'
-import { afterPendingReads, type StallRule } from './stall.ts'
+import { afterPendingReads, type StallRule, TIMEOUT_LIMITS } from './stall.ts'
 
 /** The minimum time between two scans of the list. */
 const SCAN_GAP_MS = 5
@@ -17,9 +17,6 @@ const SCAN_GAP_MS = 5
 const ENTRIES_PER_MS = 5_000
 /** The maximum number of entries that expire in one turn of the event loop, because each runs user code. */
 const EXPIRE_BATCH_SIZE = 16
-/** The limits for reading pending replies before a scan. See `stall.ts`. */
-const LATE_MS = 50
-const TURNS_MAX = 16
 
 /**
  * An entry that expires at `deadlineAt` unless it is removed first. The list is intrusive, so an entry can be in only
@@ -51,7 +48,7 @@ export class Deadlines {
   constructor(now: () => number, clock: Clock = systemClock) {
     this.#now = now
     this.#clock = clock
-    this.#stallRule = { clock, lateMs: LATE_MS, turnsMax: TURNS_MAX }
+    this.#stallRule = { clock, ...TIMEOUT_LIMITS }
   }
 
   /** Adds the entry unless it is already in the list. After `close`, the entry is closed immediately instead. */

@@ -57,9 +57,8 @@ export function afterPendingReads(rule: StallRule, dueAt: number, callback: (sta
   }
 }
 
-/** The limits of the stall rule for `setStallAwareTimeout`. */
-const LATE_MS = 50
-const TURNS_MAX = 16
+/** The limits of the stall rule for deadlines and for `setStallAwareTimeout`. */
+export const TIMEOUT_LIMITS = { lateMs: 50, turnsMax: 16 } as const
 
 /**
  * Sets a timeout that allows for a stall of this process. If the timer fires late, it is restarted once with the full
@@ -73,7 +72,7 @@ export function setStallAwareTimeout(clock: Clock, callback: () => void, ms: num
     else cancel = setStallAwareTimeout(clock, callback, ms, true)
   }
   const timer = clock.setTimeout(() => {
-    cancel = afterPendingReads({ clock, lateMs: LATE_MS, turnsMax: TURNS_MAX }, dueAt, onTimeout)
+    cancel = afterPendingReads({ clock, ...TIMEOUT_LIMITS }, dueAt, onTimeout)
   }, delayMs)
   let cancel = (): void => clock.clearTimer(timer)
   return () => cancel()

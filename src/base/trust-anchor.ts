@@ -7,8 +7,8 @@ const TRUST = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'h
 
 /**
  * Converts a certificate of the option `ca` into a trust anchor for OpenSSL. An intermediate CA counts as one only if
- * its PEM text marks it as trusted. The Node.js option `allowPartialTrustChain` is missing before 22.9, has no effect
- * on servers, and would also trust node certificates. Deno and Bun do not use OpenSSL, and cannot read the marked form.
+ * its PEM text marks it as trusted. The Node.js option `allowPartialTrustChain` has no effect on servers, and would
+ * also trust node certificates. Deno and Bun do not use OpenSSL, and cannot read the marked form.
  */
 export function toTrustAnchor(certificate: X509Certificate, pem: string): string {
   if (runtimeName() !== 'Node.js' || !certificate.ca) return pem

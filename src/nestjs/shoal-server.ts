@@ -5,7 +5,7 @@
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices'
 import { systemClock } from '../base/clock.ts'
 import { invalidInput } from '../base/errors.ts'
-import { checkOptions, nameRule, type Rules, TIMER_MS_MAX, unchecked, waitLimit } from '../base/options.ts'
+import { checkOptions, nameRule, type Rules, unchecked, waitLimit } from '../base/options.ts'
 import { within } from '../base/promises.ts'
 import {
   currentCall,
@@ -154,7 +154,7 @@ export class ShoalServer extends Server<ShoalEvents> implements CustomTransportS
     const { gracePeriod: timeout = GRACE_MS } = this.#options
     const subscriptions = this.#subscriptions.splice(0).map((each) => each.stop())
     const services = this.#services.splice(0).map((each) => each.stop({ timeout }))
-    await within(Promise.all(subscriptions), Math.min(timeout, TIMER_MS_MAX), systemClock)
+    await within(Promise.all(subscriptions), timeout, systemClock)
     await Promise.all(services)
     await this.#handle.release({ drain: 0 })
   }

@@ -26,3 +26,8 @@ export function parseDer(bytes: Uint8Array = new Uint8Array()): DerElement[] {
   }
   return found
 }
+
+/** Returns the elements inside the first top-level element, such as the fields of a certificate. */
+export function parseSequence(bytes: Uint8Array | undefined): DerElement[] {
+  return parseDer(parseDer(bytes)[0]?.body)
+}

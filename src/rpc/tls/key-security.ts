@@ -93,5 +93,5 @@ function derive(key: Uint8Array, cluster: string): SharedKey {
   const { hkdfSync } = process.getBuiltinModule('node:crypto')
   const part = (what: string, bytes: number): Uint8Array =>
     new Uint8Array(hkdfSync('sha256', key, 'shoal rpc 1', `${what}\0${cluster}`, bytes))
-  return { id: Buffer.from(part('id', ID_BYTES)).toString('hex'), secret: part('psk', SECRET_BYTES) }
+  return { id: part('id', ID_BYTES).toHex(), secret: part('psk', SECRET_BYTES) }
 }

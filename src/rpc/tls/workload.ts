@@ -1,5 +1,5 @@
 /** Reads the workload of a certificate, which is a URI that all replicas share, such as a SPIFFE ID. */
-import { type DerElement, parseDer } from './der.ts'
+import { type DerElement, parseDer, parseSequence } from './der.ts'
 
 const TAG = { extensions: 0xa3, uri: 0x86 }
 const ALT_NAMES_OID = '551d11'
@@ -15,14 +15,13 @@ export function workloadOf({ raw }: { readonly raw: Uint8Array }): string | unde
 
 /** Reads the DER, because Deno does not escape commas in `subjectAltName`, so a DNS name could pose as a URI there. */
 function altNamesOf(raw: Uint8Array): DerElement[] {
-  const itemsOf = (sequence: Uint8Array | undefined): DerElement[] => parseDer(parseDer(sequence)[0]?.body)
   try {
-    const [signed] = itemsOf(raw)
+    const [signed] = parseSequence(raw)
     const extensions = parseDer(signed?.body).find(({ tag }) => tag === TAG.extensions)
-    const altNames = itemsOf(extensions?.body)
+    const altNames = parseSequence(extensions?.body)
       .map(({ body }) => parseDer(body))
-      .find(([id]) => id !== undefined && Buffer.from(id.body).toString('hex') === ALT_NAMES_OID)
-    return itemsOf(altNames?.at(-1)?.body)
+      .find(([id]) => id?.body.toHex() === ALT_NAMES_OID)
+    return parseSequence(altNames?.at(-1)?.body)
   } catch {
     return []
   }
