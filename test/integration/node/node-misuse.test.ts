@@ -225,7 +225,8 @@ describe('a misspelt option is rejected by name', () => {
 })
 
 describe('the error for an address that cannot be bound names the option and the fix', () => {
-  const NOWHERE = 'no-such-host.invalid'
+  // A label of 64 characters does not fit into a DNS query, so the lookup fails without leaving this machine.
+  const NOWHERE = `${'x'.repeat(64)}.invalid`
 
   it.each([
     ['bind', 'EADDRINUSE', (taken: string) => ({ bind: taken })],
