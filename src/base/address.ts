@@ -3,6 +3,7 @@
  * It also explains to users why an address cannot be used. Host names are not resolved here.
  */
 
+import type { Socket } from 'node:net'
 import { ByteCache } from './byte-cache.ts'
 import { placeholderProblem } from './placeholders.ts'
 
@@ -166,4 +167,8 @@ export function explainBindError(option: string, address: HostPort, error: unkno
   if (advice === undefined) return error
   const message = `${option} '${formatHostPort(address)}' cannot be used (${code}): ${advice}`
   return Object.assign(new Error(message, { cause: error }), { code })
+}
+
+export function remoteAddressOf(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
+  return formatHostPort({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 })
 }

@@ -2,12 +2,13 @@
  * Polls the cluster in the background for `top` and `ui`. They redraw on their own timer, because one poll can hang for
  * many seconds.
  */
+
 import { once } from 'node:events'
 import { systemClock } from '../base/clock.ts'
+import { NODE_MODULE } from '../base/names.ts'
 import type { ClusterClient } from '../client/cluster-client.ts'
 import type { Member } from '../membership/index.ts'
 import { RECENT_MS } from '../node/diagnostics/retention.ts'
-import { NODE_MODULE } from '../node/diagnostics/stats-service.ts'
 import type { Instance } from '../registry/index.ts'
 import { startedAt } from './commands/members.ts'
 import { type Change, pollChanges } from './commands/watch.ts'

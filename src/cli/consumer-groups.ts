@@ -1,6 +1,8 @@
 /** Reads the consumer groups from the subscription lists that nodes announce. */
+
 import { splitBy } from '../base/group-by.ts'
-import { EVENTS_SERVICE, parseSubscriptions } from '../events/subscriptions/announcement.ts'
+import { EVENTS_SERVICE } from '../base/names.ts'
+import { parseSubscriptions } from '../events/subscriptions/announcement.ts'
 import { NO_GROUP } from '../events/subscriptions/pattern-tree.ts'
 import type { Instance } from '../registry/index.ts'
 

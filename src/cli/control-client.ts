@@ -1,12 +1,12 @@
 /** Helpers for commands that call the control methods of nodes, and that explain to the user why a request failed. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRpcError } from '../base/errors.ts'
-import { messageOf } from '../base/names.ts'
+import { messageOf, NODE_MODULE } from '../base/names.ts'
 import { OPERATOR_TOKEN_HEADER } from '../base/operator-token.ts'
 import type { ClusterClient } from '../client/cluster-client.ts'
 import { isLive } from '../membership/core/member.ts'
 import type { Control } from '../node/diagnostics/control.ts'
-import { NODE_MODULE } from '../node/diagnostics/stats-service.ts'
 import { needsOperator } from '../node/options/operators.ts'
 import type { Rpc } from '../rpc/index.ts'
 import { CliError } from './cli-error.ts'

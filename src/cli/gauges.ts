@@ -2,7 +2,7 @@
  * Derives the gauges that `top` and `ui` display from the stats of a node, compares them with thresholds, and ranks
  * nodes by health.
  */
-import type { NodeStats } from '../node/diagnostics/stats-service.ts'
+import type { NodeStats } from '../node/diagnostics/node-stats.ts'
 import type { NodeRow } from './stats-board.ts'
 import { formatNumber } from './text.ts'
 import type { Gauge, GaugeValues, Mark } from './ui/page-view.ts'

@@ -1,12 +1,12 @@
 /** Creates a temporary cluster member, for `bench --join` and because only members exchange events. */
 
 import { formatHostPort, tryParseHostPort } from '../base/address.ts'
+import { NODE_MODULE } from '../base/names.ts'
 import { parseBind } from '../base/port-range.ts'
 import { systemRuntime } from '../base/runtime.ts'
 import type { ClusterClient } from '../client/cluster-client.ts'
 import { isLoopback } from '../membership/index.ts'
 import { startNode } from '../node/create-node.ts'
-import { NODE_MODULE } from '../node/diagnostics/stats-service.ts'
 import { type Environment, settingFrom } from '../node/options/environment.ts'
 import type { NodeOptions } from '../node/options/options.ts'
 import { sharedVariables } from '../node/options/process-environment.ts'

@@ -2,11 +2,13 @@
  * Collects the last minute of stats from every node, for `top` and `ui`. It subscribes to the stats stream of each live
  * node and resubscribes when a stream breaks. Responses are untrusted, so only plausible numbers are accepted.
  */
+
 import { systemClock } from '../base/clock.ts'
 import { isRpcError } from '../base/errors.ts'
+import { NODE_MODULE } from '../base/names.ts'
 import type { ClusterClient } from '../client/cluster-client.ts'
 import type { Member } from '../membership/index.ts'
-import { NODE_MODULE, type NodeStats } from '../node/diagnostics/stats-service.ts'
+import type { NodeStats } from '../node/diagnostics/node-stats.ts'
 import type { Rpc } from '../rpc/index.ts'
 import { connectionBudget, DESCRIPTORS_SHORTAGE, isDescriptorShortage } from './descriptors.ts'
 import {

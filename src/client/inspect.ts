@@ -1,10 +1,10 @@
 /** Calls `shoal.node.inspect`, through which a client learns what a gossip port does not return. */
+
 import { RpcError } from '../base/errors.ts'
+import { NODE_MODULE } from '../base/names.ts'
 import type { NodeInspection } from '../node/diagnostics/inspection.ts'
 import type { Rpc } from '../rpc/index.ts'
 
-/** Importing this name from the node would make every CLI command load the RPC stack. */
-export const NODE_MODULE = 'shoal.node'
 const HEDGE_MS = 250
 
 /** Resolves with the first answer of these nodes, or with the error. */

@@ -41,9 +41,9 @@ export class LargeMeta {
     const { first, shortlist, hasWeightZero, omitted, candidates } = directory as Required<Directory>
     return {
       ...directory,
-      candidates: (service, method, given, now) => candidates(service, method, this.#withMeta(given), now),
-      first: (service, method, given, now) => first(service, method, this.#withMeta(given), now),
-      shortlist: (service, method, given, now) => shortlist(service, method, this.#withMeta(given), now),
+      candidates: (service, method, given) => candidates(service, method, this.#withMeta(given)),
+      first: (service, method, given) => first(service, method, this.#withMeta(given)),
+      shortlist: (service, method, given) => shortlist(service, method, this.#withMeta(given)),
       hasWeightZero: (service, given) => hasWeightZero(service, this.#withMeta(given)),
       omitted: (service, method, given) => omitted(service, method, this.#withMeta(given)),
     }

@@ -7,6 +7,7 @@
  * delivers adopted events under its own name, so it adopts a batch only if its hook allows `deliver`, with the headers
  * of each event, both to the leaving node and to the node itself.
  */
+import { EVENTS_SERVICE } from '../base/names.ts'
 import {
   type Authorize,
   type AuthorizeVerdict,
@@ -14,7 +15,6 @@ import {
   type MiddlewareContext,
   tryHeadersBytes,
 } from '../rpc/index.ts'
-import { EVENTS_SERVICE } from './subscriptions/announcement.ts'
 
 type Caller = CallContext['caller']
 type Headers = CallContext['headers']

@@ -6,6 +6,7 @@
  *
  * An error that a contract lists is a normal answer, so its series has the additional attribute `shoal.listed_error`.
  */
+
 import { declaredCode, isRpcError, type RpcError } from '../base/errors.ts'
 import { EVENTS_SERVICE } from '../base/names.ts'
 import type { CallListener, CallRequest, IncomingCall } from '../rpc/index.ts'

@@ -1,11 +1,12 @@
 /** `doctor` and `top` of one version with nodes of the other version, during an incident of keyed state. */
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { NODE_MODULE } from '../../src/base/names.ts'
 import { runCommand } from '../../src/cli/command-line.ts'
 import type { Finding } from '../../src/cli/doctor/finding.ts'
 import { createNode, type ShoalNode } from '../../src/index.ts'
 import { type KeyedStore, keyedState, memoryStore, withAlarms } from '../../src/keyed/index.ts'
 import type { NodeReport } from '../../src/node/diagnostics/report.ts'
-import { NODE_MODULE } from '../../src/node/diagnostics/stats-service.ts'
 import { Lists } from '../support/add-ons/keyed-scene.ts'
 import { recordingScreen } from '../support/cli/recording-screen.ts'
 import {

@@ -1,11 +1,13 @@
 /** The traffic in the stats stream, in clusters with released versions, on real sockets. */
+
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { NODE_MODULE } from '../../src/base/names.ts'
 import { serviceMapOf } from '../../src/cli/service-map/service-map.ts'
 import { StatsBoard } from '../../src/cli/stats-board.ts'
 import type { ClusterClient } from '../../src/client/cluster-client.ts'
 import type { ShoalNode } from '../../src/index.ts'
 import * as current from '../../src/index.ts'
-import { NODE_MODULE, type NodeStats } from '../../src/node/diagnostics/stats-service.ts'
+import type { NodeStats } from '../../src/node/diagnostics/node-stats.ts'
 import {
   importRelease,
   isInHistory,

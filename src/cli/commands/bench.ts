@@ -2,11 +2,12 @@
  * Without a method, the `bench` command measures the latency and throughput of calls to each node. It calls a method that does not exist,
  * so the request makes a full round trip without running application code. The number of calls is bounded.
  */
+
 import { systemClock } from '../../base/clock.ts'
 import { isRpcError } from '../../base/errors.ts'
+import { NODE_MODULE } from '../../base/names.ts'
 import type { ClusterClient } from '../../client/cluster-client.ts'
 import { Percentiles } from '../../node/diagnostics/percentiles.ts'
-import { NODE_MODULE } from '../../node/diagnostics/stats-service.ts'
 import type { Environment } from '../../node/options/environment.ts'
 import { PROBE_METHOD, type Rpc } from '../../rpc/index.ts'
 import { CliError } from '../cli-error.ts'

@@ -2,9 +2,9 @@
  * The `faults` command prints the faults (background errors and warnings) of all nodes until Ctrl-C. It also follows
  * nodes that join or restart.
  */
+import { NODE_MODULE } from '../../base/names.ts'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
 import type { FaultBatch } from '../../node/diagnostics/fault-log.ts'
-import { NODE_MODULE } from '../../node/diagnostics/stats-service.ts'
 import type { Rpc } from '../../rpc/index.ts'
 import { CliError } from '../cli-error.ts'
 import { type Context, delay, failureOf, formatFailure, mapNodes } from '../control-client.ts'

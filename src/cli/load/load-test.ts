@@ -114,7 +114,7 @@ function providersOf(view: ClusterClient, { service, method, force }: LoadOption
   const methods = [...new Set(instances.flatMap((each) => each.methods))]
   if (!methods.includes(method))
     throw new CliError('failed', `'${service}' has no method '${method}'; available methods: ${methods.join(', ')}`)
-  const candidates = view.directory.candidates(service, method, {}, systemClock.monotonicMs())
+  const candidates = view.directory.candidates(service, method, {})
   const unsafe = candidates.filter(({ announced }) => announced?.get(method)?.idempotent !== true)
   if (force || unsafe.length === 0) return instances.map(({ node }) => node)
   const problem = `${service}.${method} is not declared idempotent on ${formatNames(unsafe.map(({ node }) => node))}`

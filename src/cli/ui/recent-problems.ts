@@ -2,8 +2,9 @@
  * Remembers the last error of each method and the restarts of each node, even if the node that reported them has died.
  * Both come from the reports that `doctor` reads, so the `authorize` hook of a node decides who may see them.
  */
+
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { EVENTS_SERVICE } from '../../events/subscriptions/announcement.ts'
+import { EVENTS_SERVICE } from '../../base/names.ts'
 import type { Member } from '../../membership/index.ts'
 import { TAG_BOOT_ID } from '../../membership/wire/tags.ts'
 import type { NodeReport } from '../../node/diagnostics/report.ts'

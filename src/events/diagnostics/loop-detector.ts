@@ -3,11 +3,12 @@
  * carries the length of the causal chain so far and the time at which the chain started. A chain that grows faster than
  * any intended one is reported as an EVENT_LOOP fault. The event is still published.
  */
+
 import type { Clock } from '../../base/clock.ts'
 import { ShoalError } from '../../base/errors.ts'
 import { CAUSES_HEADER } from '../../base/event-relay.ts'
+import { EVENTS_SERVICE } from '../../base/names.ts'
 import { type CallContext, currentCall, tryHeadersBytes } from '../../rpc/index.ts'
-import { EVENTS_SERVICE } from '../subscriptions/announcement.ts'
 
 type Headers = Readonly<Record<string, string>>
 

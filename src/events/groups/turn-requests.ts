@@ -3,10 +3,11 @@
  * on the members that are at their concurrency limit. A member replies when it has reserved a slot for this publisher
  * (see `fair-slots.ts`). The call carries no event, so the events stay free to go to any other member meanwhile.
  */
+
 import { inIsolatedContext } from '../../base/async-context.ts'
+import { EVENTS_SERVICE } from '../../base/names.ts'
 import type { Rpc } from '../../rpc/index.ts'
 import { NO_TIMEOUT_MS, type StoredEvent } from '../delivery.ts'
-import { EVENTS_SERVICE } from '../subscriptions/announcement.ts'
 
 type Headers = StoredEvent['headers']
 

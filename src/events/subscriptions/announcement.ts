@@ -10,8 +10,6 @@ import type { ServiceMeta } from '../../registry/index.ts'
 import { patternProblem } from '../event-name.ts'
 import { NO_GROUP, type PatternEntry } from './pattern-tree.ts'
 
-export { EVENTS_SERVICE } from '../../base/names.ts'
-
 /** The maximum number of distinct pairs of pattern and group that one node can announce. */
 const SUBSCRIPTIONS_MAX = 10_000
 /** A list of this estimated size certainly fits into the 1 MiB of a service's metadata. */

@@ -1,14 +1,13 @@
 /** Takes snapshots of a node's call counters, and computes the stats of the interval between two snapshots. */
+
 import type { Clock } from '../../base/clock.ts'
-import { EVENTS_SERVICE, type Events } from '../../events/index.ts'
+import { EVENTS_SERVICE, NODE_MODULE } from '../../base/names.ts'
+import type { Events } from '../../events/index.ts'
 import { type CallCounter, type CallCounts, type Rpc, sumOf } from '../../rpc/index.ts'
 import { VERSION } from '../version.ts'
 import { type LoopTimes, loopTimes, loopUtilization, memoryUsage } from './process-usage.ts'
 import type { Traffic } from './traffic.ts'
 import type { UnfinishedCalls } from './unfinished-calls.ts'
-
-/** The name of the built-in module that serves the CLI. Calls to this module are excluded from all stats. */
-export const NODE_MODULE = 'shoal.node'
 
 /** The stats of a node for one interval. The field names are part of the wire protocol and of the CLI's JSON output. */
 export interface NodeStats {

@@ -2,13 +2,14 @@
  * Samples the call counters of a node every five seconds and keeps the last minute, so that the CLI can show history
  * immediately.
  */
+
 import type { Timer } from '../../base/clock.ts'
 import type { CallErrorCode } from '../../base/errors.ts'
+import { NODE_MODULE } from '../../base/names.ts'
 import type { CallCounter } from '../../rpc/index.ts'
 import {
   type CounterSnapshot,
   type CounterSources,
-  NODE_MODULE,
   type NodeStats,
   snapshotCounters,
   statsBetween,

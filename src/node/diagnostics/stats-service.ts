@@ -2,25 +2,24 @@
  * The read-only methods that every node exposes to the CLI. They form an ordinary RPC module, so the `authorize` hook
  * decides who may call them. Calls are always counted, but they are timed only while the stats stream has a reader.
  */
+
 import { formatHostPort } from '../../base/address.ts'
 import type { Clock } from '../../base/clock.ts'
 import { invalidArgument } from '../../base/errors.ts'
-import { describe } from '../../base/names.ts'
+import { describe, EVENTS_SERVICE, NODE_MODULE } from '../../base/names.ts'
 import { waitUnlessAborted } from '../../base/promises.ts'
-import { EVENTS_SERVICE, type Events } from '../../events/index.ts'
+import type { Events } from '../../events/index.ts'
 import type { Membership } from '../../membership/index.ts'
 import { hasRun } from '../../metrics/call-series.ts'
 import { LoopLag } from '../../metrics/loop-lag.ts'
 import { currentCall } from '../../rpc/index.ts'
-import { type CounterSources, NODE_MODULE, type NodeStats, snapshotCounters, statsBetween } from './node-stats.ts'
+import { type CounterSources, type NodeStats, snapshotCounters, statsBetween } from './node-stats.ts'
 import { Percentiles } from './percentiles.ts'
 import type { NodeReport, Reporter } from './report.ts'
 import type { StatsHistory } from './stats-history.ts'
 import type { StatsRequest } from './traffic.ts'
 import type { TrafficMeter } from './traffic-meter.ts'
 import { unfinishedCalls } from './unfinished-calls.ts'
-
-export { NODE_MODULE, type NodeStats }
 
 interface StatsSources extends CounterSources {
   readonly events: Pick<Events, 'running' | 'groups'>

@@ -3,11 +3,12 @@
  * outgoing calls to the handlers that make them, and so learns who made each call, how much of a handler's time was its
  * own, and whether a failure was only passed on. The services of shoal itself have no rows.
  */
+
 import { ChurnMap } from '../../base/churn-map.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isRpcError, type RpcError } from '../../base/errors.ts'
-import { isBuiltIn } from '../../base/names.ts'
-import { EVENTS_SERVICE, type Events } from '../../events/index.ts'
+import { EVENTS_SERVICE, isBuiltIn } from '../../base/names.ts'
+import type { Events } from '../../events/index.ts'
 import {
   activeCall,
   type Call,

@@ -6,12 +6,11 @@
 
 import { asError, isShoalError } from '../../base/errors.ts'
 import { createFault } from '../../base/faults.ts'
-import { NAME_BYTES_MAX, nameProblem } from '../../base/names.ts'
+import { NAME_BYTES_MAX, NODE_MODULE, nameProblem } from '../../base/names.ts'
 import { checkValue, mustBe, type Rule } from '../../base/options.ts'
 import { type Membership, TAG_BOOT_ID } from '../../membership/index.ts'
 import type { Registry } from '../../registry/index.ts'
 import type { Authorize, MiddlewareContext, Rpc } from '../../rpc/index.ts'
-import { NODE_MODULE } from '../diagnostics/node-stats.ts'
 import type { NodeClock } from '../node-clock.ts'
 import type { ProvidedServices } from '../services/provided-services.ts'
 import { type HandoverRecord, isRecord, RecordSet, SET_SIZE_MAX, TTL_MS_MAX } from './handover-records.ts'

@@ -10,19 +10,19 @@ const NODES_SHOWN = 8
  * The error for a call without an instance. It says whether none is known or the options exclude all, and suggests a
  * fix.
  */
-export function noInstances(call: Call, directory: Directory, now: number): RpcError {
-  return new RpcError('NO_INSTANCES', explain(call, directory, now), { executed: 'no' })
+export function noInstances(call: Call, directory: Directory): RpcError {
+  return new RpcError('NO_INSTANCES', explain(call, directory), { executed: 'no' })
 }
 
-function explain(call: Call, directory: Directory, now: number): string {
+function explain(call: Call, directory: Directory): string {
   const { service, method, hostService } = call
   const selection = toleratePendingMeta(call.selection)
   const name = hostService ?? service
-  if (call.mayHaveRun && directory.candidates(name, method, selection, now).length > 0)
+  if (call.mayHaveRun && directory.candidates(name, method, selection).length > 0)
     return `${service}.${method} may have run and was not repeated, because no running instance declares it as idempotent`
-  if (isWaitingForMeta(name, selection, directory, now))
+  if (isWaitingForMeta(name, selection, directory))
     return `the instance of '${name}' for this key has a large meta that 'where' reads, and that has not arrived yet; retry the call`
-  const ofVersions = versionProblem(name, selection, directory, now)
+  const ofVersions = versionProblem(name, selection, directory)
   if (selection.nodes === undefined && directory.hasWeightZero?.(name, selection) === true) {
     const fix = 'raise a weight with registration.setWeight, or name a node in the option nodes (--node in the CLI)'
     const message = `every instance of '${name}' that this call could use has weight 0; ${fix}`
@@ -30,27 +30,22 @@ function explain(call: Call, directory: Directory, now: number): string {
   }
   const cause =
     selection.nodes === undefined ? (unlistedInstances(name, directory) ?? directory.whyAlone?.()) : undefined
-  const causes = [rejectedByWhere(name, selection, directory, now), cause].filter((each) => each !== undefined)
+  const causes = [rejectedByWhere(name, selection, directory), cause].filter((each) => each !== undefined)
   const advice = causes.join('; ') || (directory.whyMissing?.(name) ?? suggestedFix(selection))
   return ofVersions ?? `${missing(name, selection)}; ${advice}`
 }
 
 /** A lookup without a method does not wait for a `meta`, so it finds the instances that a call with a key waits for. */
-function isWaitingForMeta(service: string, selection: Selection, directory: Directory, now: number): boolean {
+function isWaitingForMeta(service: string, selection: Selection, directory: Directory): boolean {
   if (selection.where === undefined || selection.nodes !== undefined || !isKeyed(selection)) return false
-  return directory.candidates(service, undefined, selection, now).length > 0
+  return directory.candidates(service, undefined, selection).length > 0
 }
 
 /** Counts the instances that pass all other filters. Their `meta` may contain secrets, so only the CLI shows it. */
-function rejectedByWhere(service: string, selection: Selection, directory: Directory, now: number): string | undefined {
+function rejectedByWhere(service: string, selection: Selection, directory: Directory): string | undefined {
   if (selection.where === undefined) return undefined
   // A policy is left out, because listing the instances would advance its rotation.
-  const { length } = directory.candidates(
-    service,
-    undefined,
-    { ...selection, where: () => true, policy: undefined },
-    now,
-  )
+  const { length } = directory.candidates(service, undefined, { ...selection, where: () => true, policy: undefined })
   if (length === 0) return undefined
   const count = length === 1 ? '1 instance' : `all ${length} instances`
   return `'where' rejected ${count}; run 'shoal services ${service}' to see the meta of each instance`
@@ -77,10 +72,10 @@ function unlistedInstances(service: string, directory: Directory): string | unde
 }
 
 /** Names the needed and the running versions, but only if the option `versions` is what excluded the instances. */
-function versionProblem(service: string, selection: Selection, directory: Directory, now: number): string | undefined {
+function versionProblem(service: string, selection: Selection, directory: Directory): string | undefined {
   const { major, contract, ...anyVersion } = selection
   if (contract === undefined) return undefined
-  const running = directory.candidates(service, undefined, anyVersion, now).flatMap(({ version }) => version ?? [])
+  const running = directory.candidates(service, undefined, anyVersion).flatMap(({ version }) => version ?? [])
   if (running.length === 0) return undefined
   if ((contract.versions ?? directory.versions) === 'compatible')
     return incompatibilityOf(service, contract.version, running)

@@ -5,7 +5,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Server, TLSSocket } from 'node:tls'
-import { formatHostPort } from '../../base/address.ts'
+import { remoteAddressOf } from '../../base/address.ts'
 import type { LinkedList, ListNode } from '../../base/linked-list.ts'
 import { runtimeName } from '../../base/platform.ts'
 import type { ConnectionProof, Refusal } from '../wire/hello.ts'
@@ -59,7 +59,7 @@ export class SecureAcceptor {
     this.#server = createServer(options.security.serverOptions(), (socket) => this.#secured(socket))
     this.listener = runtimeName() === 'Bun' ? this.#server : undefined
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
-      const address = addressOf(socket)
+      const address = remoteAddressOf(socket)
       // A connection that has closed is reported in `accept`, because its address is not available here any more.
       if (this.#take(address)) options.onRefused(calleeHandshakeFault(error.code), address)
     })
@@ -67,7 +67,7 @@ export class SecureAcceptor {
 
   accept(socket: Socket): void {
     const { limits, pendingConnections, onRefused, security, steadyNow } = this.#options
-    const address = addressOf(socket)
+    const address = remoteAddressOf(socket)
     // A socket without an address has already closed, and its handshake could not be told apart from others.
     if (socket.remoteAddress === undefined) socket.on('error', () => {}).destroy()
     if (socket.destroyed) return void onRefused(abortedHandshake(0, true), address)
@@ -122,7 +122,7 @@ export class SecureAcceptor {
   }
 
   #secured(socket: TLSSocket): void {
-    const address = addressOf(socket)
+    const address = remoteAddressOf(socket)
     const isOutdated = this.#handshakes.get(address)?.isOutdated === true
     this.#take(address)
     const proof = this.#options.security.verifyCaller(socket)
@@ -139,8 +139,4 @@ function abortedHandshake(bytesRead: number, hasTimedOut: boolean): Refusal {
   const message =
     'the caller aborted the TLS handshake: it may use keys instead of certificates, or it may not trust the certificate of this node'
   return { reason: 'tls-broken-off', message }
-}
-
-function addressOf(socket: Socket): string {
-  return formatHostPort({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 })
 }

@@ -1,7 +1,8 @@
 /** Tests `shoal doctor` against real nodes on loopback that are misconfigured or stalled. */
+
 import { afterEach, describe, expect, it } from 'vitest'
+import { NODE_MODULE } from '../../../src/base/names.ts'
 import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
 import { eventually, refusingAddress } from '../../support/cli/run-cli.ts'
 import { doctorFailures } from '../../support/cli/run-doctor.ts'
 import { NodeProcesses } from '../../support/nodes/node-process.ts'

@@ -1,7 +1,8 @@
 /** Tests the `watch`, `top`, `bench` and `services` commands against nodes on loopback. */
+
 import { afterEach, expect, it, onTestFinished } from 'vitest'
+import { NODE_MODULE } from '../../../src/base/names.ts'
 import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
 import { recordingScreen } from '../../support/cli/recording-screen.ts'
 import { eventually, runCli } from '../../support/cli/run-cli.ts'
 import { gate, holdsFor, until } from '../../support/until.ts'

@@ -1,8 +1,9 @@
 /** Tests `shoal doctor` against nodes with expiring certificates, and against a node that sends malformed responses. */
+
 import { afterEach, expect, it } from 'vitest'
 import { CertificateAuthority } from '../../../harness/certificates.ts'
+import { NODE_MODULE } from '../../../src/base/names.ts'
 import { createNode, type NodeOptions, type ShoalNode } from '../../../src/index.ts'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
 import { eventually } from '../../support/cli/run-cli.ts'
 import { doctorFailures, doctorFindings } from '../../support/cli/run-doctor.ts'
 import { until } from '../../support/until.ts'

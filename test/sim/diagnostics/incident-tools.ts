@@ -1,5 +1,7 @@
 /** Reads the first cause from the service map and from the checks of `doctor`, on a simulated network. */
+
 import { systemClock } from '../../../src/base/clock.ts'
+import { NODE_MODULE } from '../../../src/base/names.ts'
 import { diagnose } from '../../../src/cli/doctor/diagnosis.ts'
 import { confirmFindings, type Finding, limitFindings } from '../../../src/cli/doctor/finding.ts'
 import { tryParseReport } from '../../../src/cli/doctor/responses.ts'
@@ -12,7 +14,6 @@ import { parseStats, StatsBoard } from '../../../src/cli/stats-board.ts'
 import { tryParseUnfinished } from '../../../src/cli/unfinished-calls.ts'
 import type { ClusterClient } from '../../../src/client/cluster-client.ts'
 import type { ShoalNode } from '../../../src/index.ts'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
 import type { TestNetwork } from '../../../src/testing/index.ts'
 
 export interface FirstCause {

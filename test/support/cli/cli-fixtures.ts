@@ -6,8 +6,8 @@ import type { NodeRow } from '../../../src/cli/stats-board.ts'
 import type { PageView } from '../../../src/cli/ui/page-view.ts'
 import { RecentProblems } from '../../../src/cli/ui/recent-problems.ts'
 import type { Member } from '../../../src/index.ts'
+import type { NodeStats } from '../../../src/node/diagnostics/node-stats.ts'
 import type { NodeReport } from '../../../src/node/diagnostics/report.ts'
-import type { NodeStats } from '../../../src/node/diagnostics/stats-service.ts'
 import type { Instance } from '../../../src/registry/index.ts'
 
 export const STATS: NodeStats = {

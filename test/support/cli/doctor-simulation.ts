@@ -1,10 +1,11 @@
 /** Runs the checks of `shoal doctor` on nodes of a simulated network. */
+
 import { expect } from 'vitest'
+import { NODE_MODULE } from '../../../src/base/names.ts'
 import { diagnose } from '../../../src/cli/doctor/diagnosis.ts'
 import { tryParseReport } from '../../../src/cli/doctor/responses.ts'
 import type { Probe } from '../../../src/cli/doctor/snapshot.ts'
 import type { ShoalNode } from '../../../src/index.ts'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
 import type { TestNetwork } from '../../../src/testing/index.ts'
 
 export const USERS: { get: () => number } = { get: () => 1 }

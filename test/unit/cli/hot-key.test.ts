@@ -1,14 +1,15 @@
 /** Tests what `doctor`, `top` and the service map say about a hot affinity key, in virtual time. */
+
 import { inspect } from 'node:util'
 import { expect, it } from 'vitest'
 import { fnv1a } from '../../../src/base/fnv.ts'
+import { NODE_MODULE } from '../../../src/base/names.ts'
 import { diagnose } from '../../../src/cli/doctor/diagnosis.ts'
 import { findHotKey } from '../../../src/cli/service-map/hot-key.ts'
 import { renderMapTable } from '../../../src/cli/service-map/service-map-table.ts'
 import { tryParseUnfinished, type Unfinished } from '../../../src/cli/unfinished-calls.ts'
 import { currentCall, type NodeOptions, type ProvideOptions, type ShoalNode } from '../../../src/index.ts'
 import type { NodeReport } from '../../../src/node/diagnostics/report.ts'
-import { NODE_MODULE } from '../../../src/node/diagnostics/stats-service.ts'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 import { probe, watchMap } from '../../sim/diagnostics/incident-tools.ts'
 

@@ -1,8 +1,10 @@
 /** Tests that the metrics and stats of a node distinguish the errors that a contract lists from failures. */
+
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { z } from 'zod'
+import { NODE_MODULE } from '../../../src/base/names.ts'
 import { defineService, method, type ShoalNode, stream } from '../../../src/index.ts'
-import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/stats-service.ts'
+import type { NodeStats } from '../../../src/node/diagnostics/node-stats.ts'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 import { parseMetrics } from '../../support/observability/prometheus.ts'
 

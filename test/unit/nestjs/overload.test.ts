@@ -1,9 +1,11 @@
 /** Load shedding and latency of Nest requests, in virtual time. */
+
 import { concat, NEVER, Subject } from 'rxjs'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { NODE_MODULE } from '../../../src/base/names.ts'
 import { defineService, type ShoalNode, stream } from '../../../src/index.ts'
 import { ShoalClient, ShoalServer } from '../../../src/nestjs/index.ts'
-import { NODE_MODULE, type NodeStats } from '../../../src/node/diagnostics/node-stats.ts'
+import type { NodeStats } from '../../../src/node/diagnostics/node-stats.ts'
 import { createTestNetwork, type TestNetwork } from '../../../src/testing/index.ts'
 import { itInFullSuite } from '../../support/suite-size.ts'
 

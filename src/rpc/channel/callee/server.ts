@@ -2,8 +2,10 @@
  * The server side of the RPC transport. It listens on the RPC port, limits the number of connections, creates a
  * `ServerSide` for each caller that sends a hello, and shuts down gracefully.
  */
+import { once } from 'node:events'
+import type { AddressInfo } from 'node:net'
 import { createServer, type Server, type Socket } from 'node:net'
-import { formatHostPort, type HostPort } from '../../../base/address.ts'
+import { formatHostPort, type HostPort, remoteAddressOf } from '../../../base/address.ts'
 import type { Deadlines } from '../../../base/deadlines.ts'
 import { ShoalError } from '../../../base/errors.ts'
 import { LinkedList, type ListNode } from '../../../base/linked-list.ts'
@@ -88,28 +90,12 @@ export class RpcServer {
   /**
    * Binds the address; port 0 takes a free one. Rejects with the system's error, after which it may be called again.
    */
-  listen({ host, port }: HostPort): Promise<HostPort> {
-    return new Promise((resolve, reject) => {
-      if (this.#closing !== undefined) {
-        reject(new ShoalError('CLOSED', 'the RPC server was closed'))
-        return
-      }
-      const server = this.#server
-      const onError = (error: Error): void => {
-        server.off('listening', onListening)
-        reject(error)
-      }
-      const onListening = (): void => {
-        server.off('error', onError)
-        const bound = server.address()
-        this.#address = { host, port: typeof bound === 'object' && bound !== null ? bound.port : port }
-        resolve(this.#address)
-      }
-      server.once('error', onError)
-      server.once('listening', onListening)
-      // In a worker of node:cluster a shared port would give our callers to other workers.
-      server.listen({ host, port, exclusive: true })
-    })
+  async listen({ host, port }: HostPort): Promise<HostPort> {
+    if (this.#closing !== undefined) throw new ShoalError('CLOSED', 'the RPC server was closed')
+    // In a worker of node:cluster a shared port would give our callers to other workers.
+    await once(this.#server.listen({ host, port, exclusive: true }), 'listening')
+    this.#address = { host, port: (this.#server.address() as AddressInfo | null)?.port ?? port }
+    return this.#address
   }
 
   /** Whether a node is connected to the RPC port, or has connected since `wasReached` was reset. */
@@ -334,7 +320,7 @@ export class RpcServer {
 }
 
 function pendingConnectionStats({ socket }: PendingConnection): AcceptedStats {
-  const address = formatHostPort({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 })
+  const address = remoteAddressOf(socket)
   return {
     caller: { node: '', address },
     state: 'hello',

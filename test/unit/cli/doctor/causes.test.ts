@@ -1,9 +1,10 @@
 /** `doctor` and the faults name the cause of waiting events, of an overload and of dropped packets. Virtual time. */
+
 import { describe, expect, it } from 'vitest'
+import { NODE_MODULE } from '../../../../src/base/names.ts'
 import { diagnose } from '../../../../src/cli/doctor/diagnosis.ts'
 import { tryParseReport } from '../../../../src/cli/doctor/responses.ts'
 import { defineService, method, ShoalError, type ShoalNode } from '../../../../src/index.ts'
-import { NODE_MODULE } from '../../../../src/node/diagnostics/stats-service.ts'
 import { CallerShares } from '../../../../src/rpc/measuring/caller-shares.ts'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 import { probe, watchMap } from '../../../sim/diagnostics/incident-tools.ts'

@@ -1,8 +1,10 @@
 /** How emitted events reach their required groups and the other subscribers. Virtual time. */
+
 import { beforeEach, describe, expect, it } from 'vitest'
+import { NODE_MODULE } from '../../../../src/base/names.ts'
 import { type ContractEvent, currentCall } from '../../../../src/index.ts'
 import type { KeyedStore } from '../../../../src/keyed/index.ts'
-import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.ts'
+import type { NodeStats } from '../../../../src/node/diagnostics/node-stats.ts'
 import { type Attempt, failHandler, OutboxScene, paid, type Server } from '../../../support/add-ons/outbox-scene.ts'
 
 let scene: OutboxScene

@@ -1,9 +1,11 @@
 /** Tests the stats that a node serves to the CLI, in virtual time. */
+
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import { NODE_MODULE } from '../../../../src/base/names.ts'
 import { defineService, method } from '../../../../src/index.ts'
+import type { NodeStats } from '../../../../src/node/diagnostics/node-stats.ts'
 import { Percentiles } from '../../../../src/node/diagnostics/percentiles.ts'
-import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.ts'
 import { createTestNetwork } from '../../../../src/testing/index.ts'
 
 describe('the stats of a node', () => {

@@ -1,10 +1,12 @@
 /** Tests the traffic that a node reports by service, method and consumer group, in virtual time. */
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
+import { NODE_MODULE } from '../../../../src/base/names.ts'
 import { currentCall, defineService, detached, method, type ShoalNode, stream } from '../../../../src/index.ts'
+import type { NodeStats } from '../../../../src/node/diagnostics/node-stats.ts'
 import { Percentiles } from '../../../../src/node/diagnostics/percentiles.ts'
 import type { NodeReport } from '../../../../src/node/diagnostics/report.ts'
-import { NODE_MODULE, type NodeStats } from '../../../../src/node/diagnostics/stats-service.ts'
 import { type Party, TRAFFIC_ROWS_MAX, type Traffic } from '../../../../src/node/diagnostics/traffic.ts'
 import { createTestNetwork } from '../../../../src/testing/index.ts'
 import { parseMetrics } from '../../../support/observability/prometheus.ts'
