@@ -113,8 +113,7 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
   test('a node calls, serves, streams, publishes, reports metrics and shuts down', () => expectWorkingNode({}, {}))
 
   test('a node does the same with keys and rpc.tls', () =>
-    expectWorkingNode({ keys, rpc: { tls: tlsOf('host') } }, { keys, rpc: { tls: tlsOf('guest') } }),
-  )
+    expectWorkingNode({ keys, rpc: { tls: tlsOf('host') } }, { keys, rpc: { tls: tlsOf('guest') } }))
 
   test('createNode rejects keys without rpc.tls, and names the fix', async () => {
     const message = expect.stringMatching(new RegExp(`on ${name}.*also set 'rpc.tls'`))
