@@ -3,7 +3,6 @@
  * It also explains to users why an address cannot be used. Host names are not resolved here.
  */
 
-import type { Socket } from 'node:net'
 import { ByteCache } from './byte-cache.ts'
 import { placeholderProblem } from './placeholders.ts'
 
@@ -169,6 +168,6 @@ export function explainBindError(option: string, address: HostPort, error: unkno
   return Object.assign(new Error(message, { cause: error }), { code })
 }
 
-export function remoteAddressOf(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
+export function remoteAddressOf(socket: { remoteAddress?: string | undefined; remotePort?: number | undefined }): string {
   return formatHostPort({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 })
 }

@@ -168,7 +168,7 @@ describe('failures', () => {
     await open.provide('failing', { fail: () => Promise.reject(new Error('with a stack')) })
     await a.waitForServices(['failing'])
     const error = await rejection(a.callCb('failing', 'fail', []))
-    expect(error).toMatchObject({ remote: { stack: expect.stringContaining('node-calls.test') } })
+    expect(error).toMatchObject({ remote: { stack: expect.stringContaining('node-calls.smoke.test') } })
   })
 
   it('invalid arguments reject with INVALID_ARGUMENT instead of throwing, and the call is not executed', async () => {

@@ -177,7 +177,7 @@ export class SessionPair {
       deadlines: { add() {}, remove() {} },
       proof: NOTHING_PROVEN,
       turns: { open: () => UNLIMITED_SHARE, begin() {}, end() {} },
-      onRefused: ({ reason }) => this.counters.add(reason),
+      onRefused: ({ reason }) => calleeParts.counters.add(reason),
       requestSweep: () => {},
       onClosed: () => {},
       ...calleeParts,

@@ -33,7 +33,9 @@ async function portsOf(options: NodeOptions, isReserved: IsReserved): Promise<nu
       const listen = server.listen.bind(server)
       const listenUnlessReserved = (at: ListenOptions, onListening?: () => void): unknown => {
         const port = at.port || nextPort++
-        return isReserved(port, 'tcp') ? server.emit('error', denied) : listen({ ...at, port }, onListening)
+        if (!isReserved(port, 'tcp')) return listen({ ...at, port }, onListening)
+        process.nextTick(() => server.emit('error', denied))
+        return server
       }
       return Object.assign(server, { listen: listenUnlessReserved })
     },
