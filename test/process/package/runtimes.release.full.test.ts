@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { copyFile, writeFile } from 'node:fs/promises'
+import { copyFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
@@ -190,13 +190,15 @@ describe.for(RUNTIMES)('on $name', ({ name, command, args }) => {
     })
   }
 
-  if (name === 'Bun' && version?.startsWith('1.1.')) {
-    test.for([{ rpc: { tls: tlsOf('guest') } }, { allow: ['127.0.0.0/8'] }])(
-      'createNode rejects an option that needs a newer Bun',
-      async (options) => {
-        const { printed } = await launch(options)
-        expect(printed).toEqual({ code: 'INVALID_OPTION', message: expect.stringContaining('upgrade') })
-      },
-    )
+  if (name === 'Bun') {
+    test('postgresStore finds pg, and sqliteStore names the module that Bun lacks', async () => {
+      const source = `import { postgresStore, sqliteStore } from 'shoal/keyed'
+postgresStore('postgres://127.0.0.1:1/none', 'state')
+await sqliteStore('state.db', 'state').load('a').catch(({ message }) => console.log(message))`
+      await writeFile(join(built.folder, 'stores.mjs'), source)
+      await symlink(join(import.meta.dirname, '../../../node_modules/pg'), join(built.folder, 'node_modules/pg'))
+      const result = spawnSync(command, [...args, 'stores.mjs'], { cwd: built.folder, encoding: 'utf8' })
+      expect(result).toMatchObject({ status: 0, stdout: expect.stringContaining('has no node:sqlite') })
+    })
   }
 })
