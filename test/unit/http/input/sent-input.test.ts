@@ -117,10 +117,18 @@ describe('the query of a DELETE request', () => {
     ['one path parameter', 'DELETE /:id', z.int(), '/7'],
     ['void', 'DELETE /', z.void(), '/'],
     ['an object of arktype, which keeps other keys', 'DELETE /', type({ 'status?': 'string' }), '/'],
+    ['a nullable object of arktype', 'DELETE /', type({ 'status?': 'string' }).or('null'), '/'],
   ])('a route whose input is %s refuses an unknown parameter', async (_name, route, input, path) => {
     const { response, sent } = await send(route, input, `${path}?staus=old`)
     const detail = expect.stringMatching(/'staus' is unknown.*input schema/)
     expect([response.status, await response.json(), sent]).toMatchObject([400, { detail }, []])
+  })
+
+  it('a route refuses an unknown key inside a field of arktype, which other HTTP methods pass on', async () => {
+    const input = type({ filter: { 'status?': 'string' } })
+    const { response, sent } = await send('DELETE /', input, '/?filter[staus]=old')
+    expect([response.status, sent]).toEqual([400, []])
+    expect((await send('GET /', input, '/?filter[staus]=old')).response.ok).toBe(true)
   })
 
   it.each<[string, string, Input, string]>([
