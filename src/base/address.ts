@@ -168,6 +168,9 @@ export function explainBindError(option: string, address: HostPort, error: unkno
   return Object.assign(new Error(message, { cause: error }), { code })
 }
 
-export function remoteAddressOf(socket: { remoteAddress?: string | undefined; remotePort?: number | undefined }): string {
+export function remoteAddressOf(socket: {
+  remoteAddress?: string | undefined
+  remotePort?: number | undefined
+}): string {
   return formatHostPort({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 })
 }

@@ -33,14 +33,11 @@ export interface AddOn {
    */
   setMeta(meta: ServiceMeta): void
   /**
-   * Removes a running instance from discovery with the status `failed`, until `restore` is called or the service stops.
-   * It has no effect on an instance that is starting, paused, stopped or drained by its provider.
+   * Gives the instance the status `failed` whenever it would be running, until `restore` is called or the service stops.
+   * It has no effect while the node does not provide the service.
    */
   fail(reason: string): void
-  /**
-   * Undoes `fail`. The instance runs again unless its health check or another add-on fails it. This has an effect only
-   * while the status is `failed`, so call it after every check that passes.
-   */
+  /** Undoes `fail`. The instance runs again unless its health check or another add-on fails it. */
   restore(): void
 }
 

@@ -75,7 +75,7 @@ it('delists an instance until every add-on that has failed it restores it', asyn
   expect(registration.health()).toMatchObject({ status: 'failed', reason: 'no database' })
   second.fail('no cache')
   first.restore()
-  expect(node.getNodes(Orders)).toEqual([])
+  expect([node.getNodes(Orders), registration.reason()]).toEqual([[], 'no cache'])
   second.restore()
   expect(node.getNodes(Orders)).toEqual([node.name])
 })
@@ -87,9 +87,43 @@ it('does not restore an instance whose health check fails', async () => {
   await net.advance(60_000)
   addOn.fail('no database')
   addOn.restore()
-  expect(addOn.status).toBe('failed')
+  expect(node.health().services['orders']).toMatchObject({ status: 'failed', reason: expect.stringContaining('check') })
   isHealthy = true
   await net.advance(60_000)
+  expect(addOn.status).toBe('running')
+})
+
+it('applies a fail or a restore that arrives while the service is paused when the service resumes', async () => {
+  const addOn = node.attach(Orders)
+  const registration = await net.run(node.provide(Orders, orders, { healthCheck: () => true }))
+  const resumeAfter = async (change: () => void): Promise<unknown> => {
+    await net.run(registration.pause())
+    change()
+    await net.run(registration.resume())
+    await net.advance(60_000)
+    return addOn.status
+  }
+  expect(await resumeAfter(() => addOn.fail('no database'))).toBe('failed')
+  expect(await resumeAfter(() => addOn.restore())).toBe('running')
+})
+
+it('lists an instance that an add-on fails during its start only after the restore', async () => {
+  const addOn = node.attach(Orders, { start: () => addOn.fail('no database') })
+  const listed: string[][] = []
+  node.on('service', () => listed.push(node.getNodes(Orders)))
+  const providing = node.provide(Orders, orders)
+  await net.advance(1_000)
+  expect([addOn.status, listed.flat()]).toEqual(['failed', []])
+  addOn.restore()
+  expect((await net.run(providing)).status).toBe('running')
+})
+
+it('forgets the failure of an add-on when the service stops', async () => {
+  const addOn = node.attach(Orders)
+  const registration = await net.run(node.provide(Orders, orders))
+  addOn.fail('no database')
+  await net.run(registration.deactivate())
+  await net.run(registration.resume())
   expect(addOn.status).toBe('running')
 })
 
