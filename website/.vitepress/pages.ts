@@ -24,7 +24,9 @@ const ROOT_PAGES: Readonly<Record<string, string>> = {
 const EXAMPLES: Readonly<Record<string, string>> = {
   'examples/deploy': 'Deployment example files',
   'examples/monitoring': 'Monitoring example files',
+  'examples/mysql-store': 'MySQL store example files',
   'examples/shop': 'Example shop files',
+  'examples/socket-io': 'Socket.IO example files',
 }
 /** Matches fenced code, which stays as it is, or the target of a link. */
 const CODE_OR_LINK = /^ *```.*?^ *```|\]\(([^)\s]+)\)/gms
