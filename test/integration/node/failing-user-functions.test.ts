@@ -235,6 +235,18 @@ const withKeyedStore =
     await scene.answer(() => node.shutdown())
   }
 
+/** Takes a service with an add-on from its start to the close of its node. */
+function withAddOn(hook: 'start' | 'isBusy' | 'close'): Scenario {
+  return async (broken, scene) => {
+    const node = await scene.node()
+    node.attach('orders', { [hook]: broken })
+    const registration = await scene.answer(() => node.provide('orders', ORDERS, { stop() {} }))
+    // A stop asks the add-ons whether they are busy.
+    await scene.answer(() => registration?.stop())
+    await scene.answer(() => node.close())
+  }
+}
+
 /** Text after a space distinguishes several scenarios of one place. */
 const SCENARIOS: Record<string, Scenario> = {
   ...each('AdmissionHooks', 'admitMember admitMerge', (name) => withNodeOptions((broken) => ({ [name]: broken }))),
@@ -309,6 +321,9 @@ const SCENARIOS: Record<string, Scenario> = {
     node.onDrain(broken)
     return node.call('shoal.node', 'drain', [null, { all: true }], { nodes: [node.name] })
   }),
+  'AddOnHooks.start': withAddOn('start'),
+  'AddOnHooks.isBusy': withAddOn('isBusy'),
+  'AddOnHooks.close': withAddOn('close'),
   'ShoalNode.onLeave': onProvider((node, broken) => node.onLeave(broken)),
   'LeaveContext.waitUntil': onProvider((node, broken) => node.onLeave(({ waitUntil }) => waitUntil(broken()))),
   'ShoalNode.subscribe': onProvider((node, broken) => node.subscribe('placed', broken)),
@@ -402,6 +417,9 @@ const EXEMPT: Record<string, string> = {
   'Swim.bootstrap': 'As in swim-js and Node.js, an error in the callback is an uncaught exception.',
   'Swim.join': 'As in swim-js and Node.js, an error in the callback is an uncaught exception.',
   detached: 'It returns or throws whatever the function does.',
+  'AddOn.fail': 'shoal provides this function.',
+  'AddOn.restore': 'shoal provides this function.',
+  'AddOn.setMeta': 'shoal provides this function.',
   isRpcError: 'It takes a declared error, whose schema has a scenario.',
 }
 
