@@ -18,17 +18,24 @@ export function uncheckedFilterOf(schema: StandardSchemaV1, route: Route): Filte
 /**
  * The output side of a JSON Schema is open at a transform, so the input side lists the fields there. But a result may
  * have passed the transform, in a provider with the contract or in a handler that runs the schema. Only a run of the
- * schema tells these apart, and shows which fields the transform adds.
+ * schema tells these apart, and shows which fields the transform adds. The filter throws if that run is asynchronous.
  */
-function bothSidesOf(schema: StandardSchemaV1, { listedOutput }: Route): Filter {
+function bothSidesOf(schema: StandardSchemaV1, { listedOutput, name }: Route): Filter {
   const listedInput = arktypeFiltersOf(schema)?.input ?? outputFilterOf(jsonSchemaOf(schema, 'input'))
   return (value) => {
     const listed = listedOutput(value)
     const kept = listedInput(listed)
     if (kept === listed) return listed
-    const outcome = tryOrUndefined(() => runOnSentForm(schema, kept).outcome)
+    const run = tryOrUndefined(() => runOnSentForm(schema, kept))
+    if (run === undefined) return listed
+    const { outcome } = run
+    if (outcome === undefined)
+      throw new TypeError(
+        `the unlisted fields of ${name} cannot be removed, because its output is asynchronous and has a transform; ` +
+          'do that work in the handler, and let output only list the fields of the result',
+      )
     // A result that the schema refuses may be the output of its transform, whose fields nothing lists.
-    return outcome === undefined || outcome.issues ? listed : withOutputFields(listed, kept, outcome.value)
+    return outcome.issues ? listed : withOutputFields(listed, kept, outcome.value)
   }
 }
 

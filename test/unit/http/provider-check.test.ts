@@ -150,6 +150,7 @@ describe('for a provider without the contract, the gateway', () => {
     ['a transform that has converted a field', Linked, { id: '1', url: '/1' }, { id: '1', url: '/1' }],
     ['a transform that the handler has run', Linked, { ...ROW, url: '/1' }, { id: 1, url: '/1' }],
     ['a renaming transform that the handler has run', Renamed, { key: 1 }, { key: 1 }],
+    ['an asynchronous check, and no transform', Id.refine(async () => true), ROW, { id: 1 }],
   ])('sends only the listed fields of an output with %s', async (_name, output, result, sent) => {
     await provide('shop', () => result)
     expect(await clientOf(contractOf(method({ http: 'GET /', output })))()).toEqual([200, JSON.stringify(sent)])
@@ -187,6 +188,20 @@ describe('for a provider without the contract, the gateway', () => {
     const [status, body] = await clientOf(contractOf(method({ http: 'GET /', output })))()
     expect([status, body]).toEqual([500, expect.not.stringContaining('hash')])
     expect(faults).toEqual([expect.stringMatching(fault)])
+  })
+
+  it.each<[string, StandardSchemaV1]>([
+    ['transform', Id.transform(async (row) => ({ ...row, url: '/' }))],
+    ['check before a transform', Id.refine(async () => true).transform((row) => row)],
+  ])('responds with 500 if an asynchronous %s hides which fields are listed', async (_name, output) => {
+    const faults: string[] = []
+    web.on('fault', ({ message }) => faults.push(message))
+    const results = [{ id: 1 }, ROW]
+    await provide('shop', () => results.shift())
+    const send = clientOf(contractOf(method({ http: 'GET /', output })))
+    expect(await send()).toEqual([200, '{"id":1}'])
+    expect(await send()).toEqual([500, expect.not.stringContaining('hash')])
+    expect(faults).toEqual([expect.stringMatching(/is asynchronous and has a transform; do that work in the handler/)])
   })
 })
 
