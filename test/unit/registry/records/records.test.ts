@@ -66,6 +66,7 @@ describe('plain data', () => {
       Symbol('x'),
       new Uint8Array(1),
       new (class X {})(),
+      Reflect.get(JSON, 'rawJSON')('12345678901234567890'),
     ]) {
       expect(faultOf({ a: [value] })).toBe('not-plain at .a[0]')
     }
