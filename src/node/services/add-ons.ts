@@ -45,6 +45,8 @@ interface Attached {
   readonly service: string
   readonly hooks: AddOnHooks
   meta: ServiceMeta
+  /** `isBusy` is polled, so only its first failure is reported. */
+  hasIsBusyFailed?: boolean
 }
 
 const HOOK_RULES: Rules<AddOnHooks> = { start: callable, isBusy: callable, close: callable }
@@ -107,7 +109,13 @@ export class AddOns {
   isBusy(service: string): boolean {
     const ask = (hooks: AddOnHooks) =>
       checkValue('the result of isBusy', ignoreRejection(hooks.isBusy?.() ?? false), flag)
-    return this.#of(service).some(({ hooks }) => runGuarded(() => ask(hooks), this.#report))
+    return this.#of(service).some((attached) => {
+      const reportOnce = (thrown: unknown): void => {
+        if (!attached.hasIsBusyFailed) this.#report(thrown)
+        attached.hasIsBusyFailed = true
+      }
+      return runGuarded(() => ask(attached.hooks), reportOnce)
+    })
   }
 
   /** Never rejects. The limit is in real time, because a hook closes real connections even on a test network. */

@@ -134,6 +134,13 @@ it('reports isBusy and close hooks that fail, and still stops and closes', async
   expect(faults).toEqual([expect.stringContaining('the result of isBusy must be true or false'), 'cannot close'])
 })
 
+it('reports a failing isBusy hook only once while a stop waits for another add-on', async () => {
+  node.attach(Orders, { isBusy: (() => 1) as never })
+  node.attach(Orders, { isBusy: () => true })
+  await net.run((await net.run(node.provide(Orders, orders))).stop())
+  expect(faults).toEqual([expect.stringContaining('the result of isBusy must be true or false')])
+})
+
 it.for<[string, () => unknown]>([
   ['service must be a string', () => node.attach(undefined as never)],
   ['start must be a function', () => node.attach(Orders, { start: true as never })],
