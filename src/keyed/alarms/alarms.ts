@@ -86,12 +86,16 @@ export function runChange<Before, State>(change: (before: Before) => State, befo
   }
 }
 
-/** A result with another value in a field is not a copy, but a state that the change has chosen instead. */
+/**
+ * A result with another value in a field is not a copy, but a state that the change has chosen instead. Equal `$alarms`
+ * still show a copy, whose other fields a schema may have transformed.
+ */
 function isCopyWithoutEdits(result: Record<string, unknown>, edited: object): boolean {
   const hasLostEdits = omitsAlarms(result) || (editsOf(edited) !== undefined && editsOf(result) === undefined)
   const isCopied = ([name, value]: [string, unknown]): boolean =>
     name === '$alarms' || !(name in result) || isDeepStrictEqual(value, result[name])
-  return hasLostEdits && Object.entries(edited).every(isCopied)
+  const hasEqualAlarms = (): boolean => isDeepStrictEqual(result['$alarms'], Object(edited).$alarms)
+  return hasLostEdits && (hasEqualAlarms() || Object.entries(edited).every(isCopied))
 }
 
 function hasSameAlarms(a: object, b: object, before: unknown): boolean {

@@ -47,6 +47,7 @@ interface Order {
 }
 
 const OrderSchema = z.object({ isPaid: z.boolean() })
+const TransformingSchema = z.object({ isPaid: z.stringbool(), $alarms: z.record(z.string(), z.number()) })
 const UNPAID: Order = { isPaid: false, $alarms: { cancel: LATER } }
 const paid = (order: Order | undefined): Order =>
   withAlarms<Order>({ ...order, isPaid: true }, { cancel: undefined, ship: SOON })
@@ -64,6 +65,10 @@ it.each<[string, (order: Order | undefined) => Order]>([
     'a deep copy that drops the earlier alarms',
     () => structuredClone(withAlarms<Order>({ isPaid: true }, { ship: SOON })),
   ],
+  [
+    'a schema that copies $alarms and transforms another field',
+    () => TransformingSchema.parse(withAlarms({ isPaid: 'yes' }, { ship: SOON })),
+  ],
 ])('an update is refused if the result of withAlarms passes through %s', async (_what, change) => {
   const orders = await unpaidOrder()
   await expect(orders.update('a', change)).rejects.toThrow('call withAlarms last')
@@ -74,6 +79,16 @@ it.each<[string, (order: Order | undefined) => Order, Order]>([
   ['a deep copy with all alarms', (order) => structuredClone(paid(order)), { isPaid: true, $alarms: { ship: SOON } }],
   ['its argument', (order = UNPAID) => paid(order) && order, UNPAID],
   ['another state', (order) => paid(order) && { isPaid: false }, UNPAID],
+  [
+    'another state without alarms',
+    () => withAlarms<Order>({ isPaid: true }, { ship: SOON }) && { isPaid: false, $alarms: {} },
+    { isPaid: false, $alarms: {} },
+  ],
+  [
+    'a transformed copy with all alarms',
+    (order) => TransformingSchema.parse(withAlarms({ ...order, isPaid: 'yes' }, { ship: SOON })),
+    { isPaid: true, $alarms: { cancel: LATER, ship: SOON } },
+  ],
   ['a copy that has lost nothing', () => OrderSchema.parse(withAlarms(UNPAID, { cancel: LATER })), UNPAID],
 ])('a change may call withAlarms and then return %s', async (_what, change, expected) => {
   const orders = await unpaidOrder()
