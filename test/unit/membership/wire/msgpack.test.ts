@@ -125,6 +125,12 @@ describe('announced sizes', () => {
     },
   )
 
+  test('a struct may have 32 levels, and a deeper one is dropped before it is decoded', () => {
+    const withLevels = (levels: number) => decode('0b 82 a178', '91'.repeat(levels - 1), '00', SEQ, '07')
+    expect(onlyMessage(withLevels(32))).toEqual({ type: 'nack', seqNo: 7 })
+    expect(withLevels(33).drops).toEqual(['too-large'])
+  })
+
   test('100,000 nested arrays are dropped without overflowing the stack', () => {
     expect(decode('0b 81 a178', '91'.repeat(100_000), '00').drops).toEqual(['too-large'])
   })
