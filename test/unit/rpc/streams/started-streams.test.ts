@@ -1,10 +1,11 @@
-/** Byte streams from which another reader has taken bytes before shoal receives them. */
+/** Streams from which another reader has taken data before shoal receives them. */
 import { once } from 'node:events'
-import { PassThrough, Readable, Transform } from 'node:stream'
+import { createInterface } from 'node:readline'
+import { Duplex, PassThrough, Readable, Transform } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
-const REMEDY = /had taken bytes from it.*pipe it into a PassThrough/
+const REMEDY = /had taken data from it.*pipe it into a PassThrough/
 
 let net: TestNetwork
 beforeEach(() => {
@@ -12,9 +13,9 @@ beforeEach(() => {
 })
 afterEach(() => net.close())
 
-/** Returns a read-only byte stream that holds the text `start`. */
-function openFile(): Readable {
-  const file = new Readable({ read() {} })
+/** Returns a read-only stream that holds the text `start`. */
+function openFile(objectMode = false): Readable {
+  const file = new Readable({ objectMode, read() {} })
   file.push('start')
   return file
 }
@@ -36,7 +37,7 @@ describe.each(['local', 'remote'])('with a %s handler', (place) => {
     await (place === 'local' ? caller : await net.node()).provide('files', { save: textOf, download })
     await net.settled()
     /** Passes `sent`, and then lets the rest of `file` arrive. */
-    const upload = (file: Readable, sent = file): Promise<unknown> => {
+    const upload = (file: Readable, sent: AsyncIterable<unknown> = file): Promise<unknown> => {
       const call = caller.callCb('files', 'save', [sent])
       if (!file.readableEnded) endFile(file)
       return net.run(call)
@@ -44,42 +45,57 @@ describe.each(['local', 'remote'])('with a %s handler', (place) => {
     return { caller, upload }
   }
 
-  it('an upload fails if a listener has received its start', async () => {
-    const { upload } = await start()
-    const file = openFile().on('data', () => {})
-    await once(file, 'data')
-    await expect(upload(file)).rejects.toThrow(REMEDY)
-  })
-
-  it('an upload fails if it has been read to its end', async () => {
-    const { upload } = await start()
-    const file = openFile()
-    endFile(file)
-    await textOf(file)
-    await expect(upload(file)).rejects.toThrow(REMEDY)
-  })
-
-  it('a returned stream fails if a listener has received its start', async () => {
-    const { caller } = await start(async () => {
-      const file = openFile().on('data', () => {})
+  describe.each([
+    ['bytes', false],
+    ['objects', true],
+  ])('and a stream of %s', (_kind, objectMode) => {
+    it('an upload fails if a listener has received its start', async () => {
+      const { upload } = await start()
+      const file = openFile(objectMode).on('data', () => {})
       await once(file, 'data')
-      void net.sleep(10).then(() => endFile(file))
-      return file
+      await expect(upload(file)).rejects.toThrow(REMEDY)
     })
-    await expect(net.run(textOf(caller.streamCb('files', 'download', [])))).rejects.toThrow(REMEDY)
-  })
 
-  it('an upload is whole if its listener was added just before the call', async () => {
-    const { upload } = await start()
-    expect(await upload(openFile().on('data', () => {}))).toBe('start end')
-  })
+    it('an upload fails if it has been read to its end', async () => {
+      const { upload } = await start()
+      const file = openFile(objectMode)
+      endFile(file)
+      await textOf(file)
+      await expect(upload(file)).rejects.toThrow(REMEDY)
+    })
 
-  it('an upload is whole if its first chunk was put back', async () => {
-    const { upload } = await start()
-    const file = openFile()
-    const [chunk] = await once(file, 'data')
-    file.unshift(chunk)
-    expect(await upload(file)).toBe('start end')
+    it('a returned stream fails if a listener has received its start', async () => {
+      const { caller } = await start(async () => {
+        const file = openFile(objectMode).on('data', () => {})
+        await once(file, 'data')
+        void net.sleep(10).then(() => endFile(file))
+        return file
+      })
+      await expect(net.run(textOf(caller.streamCb('files', 'download', [])))).rejects.toThrow(REMEDY)
+    })
+
+    it('an upload is whole if its listener was added just before the call', async () => {
+      const { upload } = await start()
+      expect(await upload(openFile(objectMode).on('data', () => {}))).toBe('start end')
+    })
+
+    it('an upload is whole if its first chunk was put back', async () => {
+      const { upload } = await start()
+      const file = openFile(objectMode)
+      const [chunk] = await once(file, 'data')
+      file.unshift(chunk)
+      expect(await upload(file)).toBe('start end')
+    })
+
+    it('an upload has the rest of a PassThrough that the program writes itself', async () => {
+      const { caller } = await start()
+      const log = new PassThrough({ objectMode }).on('data', () => {})
+      log.write('old')
+      await new Promise(setImmediate)
+      const call = caller.callCb('files', 'save', [log])
+      log.end('new')
+      expect(await net.run(call)).toBe('new')
+    })
   })
 
   it('an upload is whole if it gets a listener after its first bytes were put back', async () => {
@@ -145,13 +161,55 @@ describe.each(['local', 'remote'])('with a %s handler', (place) => {
     })
   })
 
-  it('an upload has the rest of a PassThrough that the program writes itself', async () => {
-    const { caller } = await start()
-    const log = new PassThrough().on('data', () => {})
-    log.write('old')
-    await new Promise(setImmediate)
-    const call = caller.callCb('files', 'save', [log])
-    log.end('new')
-    expect(await net.run(call)).toBe('new')
+  it('an upload has the rest of a queue of objects from which another loop takes items', async () => {
+    const { upload } = await start()
+    const queue = openFile(true)
+    await queue[Symbol.asyncIterator]().next()
+    expect(await upload(queue)).toBe(' end')
+  })
+
+  it('an upload fails if its socket has flowed to its end, as the output of an exited child process does', async () => {
+    const { upload } = await start()
+    const output = new Duplex({ read() {} })
+    endFile(output)
+    await once(output.resume(), 'end')
+    await expect(upload(output)).rejects.toThrow(REMEDY)
+  })
+
+  it('an upload has the rest of an open socket whose greeting a listener has received', async () => {
+    const { upload } = await start()
+    const socket = new Duplex({ read() {} }).on('data', () => {})
+    socket.push('hello')
+    await once(socket, 'data')
+    expect(await upload(socket.end())).toBe(' end')
+  })
+
+  describe('an upload of a readline interface', () => {
+    function openLines() {
+      const input = openFile()
+      input.push('\n')
+      return { input, lines: createInterface({ input }) }
+    }
+
+    it('fails if it has emitted a line', async () => {
+      const { upload } = await start()
+      const { input, lines } = openLines()
+      await once(lines, 'line')
+      await expect(upload(input, lines)).rejects.toThrow(REMEDY)
+    })
+
+    it('is whole if it was created just before the call', async () => {
+      const { upload } = await start()
+      const { input, lines } = openLines()
+      expect(await upload(input, lines)).toBe('start end')
+    })
+
+    it('is whole if its iterator has buffered the emitted lines', async () => {
+      const { upload } = await start()
+      const { input, lines } = openLines()
+      lines[Symbol.asyncIterator]()
+      await once(lines, 'line')
+      expect(await upload(input, lines)).toBe('start end')
+    })
   })
 })
