@@ -10,7 +10,7 @@ type Side = 'input' | 'output'
 type Converters = Record<Side, (options: object) => JsonSchema>
 interface Convertible {
   readonly '~standard': { readonly vendor: string; readonly jsonSchema?: Converters }
-  select?(kind: 'morph'): readonly unknown[]
+  select?(kind: 'morph'): readonly Convertible[]
 }
 
 interface Filters {
@@ -20,6 +20,8 @@ interface Filters {
   readonly beforeMorphs: Filter
   /** For what the schema returns. */
   readonly output: Filter
+  /** Whether a pipe gets a model unfiltered, and nothing lists the fields that it may spread into its result. */
+  readonly hasLeakingPipe: boolean
 }
 
 /** What arktype says about a part of a schema that JSON Schema cannot express. */
@@ -45,20 +47,39 @@ function filtersOf(schema: Convertible): Filters | undefined {
   const { vendor, jsonSchema } = schema['~standard']
   if (vendor !== 'arktype') return undefined
   if (jsonSchema === undefined) throw new Error('this version of arktype has no Standard JSON Schema')
-  const convert = (side: Side) => jsonSchema[side]({ target: 'draft-2020-12', libraryOptions: { fallback } })
   const filterOf = (root: JsonSchema, models?: ModelHandling): Filter =>
     outputFilterOf({ ...root, [ARKTYPE]: true }, models)
-  const output = convert('output')
-  const input = withLaterFields(convert('input'), output)
-  const morphs = schema.select?.('morph').length
+  const output = convert(schema, 'output')
+  const input = withLaterFields(convert(schema, 'input'), output)
+  const morphs = schema.select?.('morph')
   // The `toJSON` of a stand-in would undo a morph inside its model, such as a mask. A single pipe around the whole result,
   // or around each of its items, has no morph inside.
-  const isOuterPipe = morphs === 1 && branchesOf(output.items ?? output).every((one) => typesOf(one).length === 0)
+  const isOuterPipe = morphs?.length === 1 && isUnknown(output.items ?? output)
   return {
     input: filterOf(input, 'stand-in'),
-    beforeMorphs: morphs === 0 ? outputFilterOf(undefined) : filterOf(input, isOuterPipe ? 'stand-in' : 'untouched'),
+    beforeMorphs:
+      morphs?.length === 0 ? outputFilterOf(undefined) : filterOf(input, isOuterPipe ? 'stand-in' : 'untouched'),
     output: filterOf(output),
+    hasLeakingPipe: !isOuterPipe && morphs?.some(hidesFields) === true,
   }
+}
+
+function convert(schema: Convertible, side: Side): JsonSchema {
+  return schema['~standard'].jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions: { fallback } }) ?? {}
+}
+
+function isUnknown(schema: JsonSchema): boolean {
+  return branchesOf(schema).every((one) => typesOf(one).length === 0)
+}
+
+/** Whether a morph turns a value with declared fields into a value of unknown form. */
+function hidesFields(morph: Convertible): boolean {
+  return isUnknown(convert(morph, 'output')) && declaresFields(convert(morph, 'input'))
+}
+
+function declaresFields(part: unknown): boolean {
+  if (typeof part !== 'object' || part === null) return false
+  return 'properties' in part || Object.values(part).some(declaresFields)
 }
 
 /** In `a.to(b)`, `b` may declare fields that `a` only passes on. Adds them to the input side, at every depth. */

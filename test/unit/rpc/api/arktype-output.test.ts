@@ -249,6 +249,31 @@ it.each<[string, StandardSchemaV1]>([
   expect(() => method({ input: schema })).not.toThrow()
 })
 
+const Spread = Id.pipe((user) => ({ ...user, url: '/' }))
+
+it.each<[string, StandardSchemaV1]>([
+  ['is nested', type({ user: Spread })],
+  [
+    'is in a recursive type',
+    scope({ entry: { user: Spread, 'rest?': 'list' }, list: { 'next?': 'entry' } }).export().list,
+  ],
+  ['takes a nested list', type({ users: Id.array().pipe((users) => users.map((user) => ({ ...user }))) })],
+  ['surrounds another morph', Account.pipe((row) => ({ ...row }))],
+])('a contract refuses an output whose pipe could spread a whole model, because the pipe %s', (_name, schema) => {
+  const problem = /could send the undeclared fields of a model.*\.pipe\(fn\)\.to\(/
+  expect(() => method({ output: schema })).toThrow(problem)
+  expect(() => stream({ output: schema })).toThrow(problem)
+  // No morph runs on the data of a typed error.
+  expect(() => defineService('users', { version: '1.0.0', errors: { TAKEN: schema } }, {})).not.toThrow()
+  expect(() => method({ input: schema })).not.toThrow()
+})
+
+it('a nested pipe that describes its result sends no undeclared field of a model that it spreads', async () => {
+  const schema = type({ user: Spread.to({ id: 'number', url: 'string' }) })
+  const { result } = await received(schema, { user: modelOf((fields) => fields, row) })
+  expect(result).toEqual({ user: { id: 1, url: '/' } })
+})
+
 it('calls toJSON about twice as often for a chain of models that is twice as long', async () => {
   let calls = 0
   const toJSON = (fields: object): object => {
