@@ -88,7 +88,9 @@ function createFilter(schemas: readonly (JsonSchema | undefined)[], scope: Scope
       return kept === data ? given : kept
     }
     const sent = ofJson(given)
-    if (sent === given || Array.isArray(given)) return sent
+    if (Array.isArray(given)) return sent
+    // A pipe that spreads a model also gets the fields that its `toJSON` hides.
+    if (sent === given && keptFields(given, fieldsFor(given), names) === given) return given
     // A schema reads the fields of a model, but its `toJSON` decides what is sent.
     return Object.setPrototypeOf(keptFields(given, fieldsFor(given), names, {}), { toJSON: () => sent })
   }

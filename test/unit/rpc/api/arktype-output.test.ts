@@ -126,6 +126,12 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
 
 it.each<[string, StandardSchemaV1, unknown, unknown]>([
   ['spreads its input', Id.pipe((user) => ({ ...user, url: '/' })), row, { id: 1, url: '/' }],
+  [
+    'spreads a model whose toJSON hides that field',
+    Id.pipe((user) => ({ ...user, url: '/' })),
+    Object.assign(Object.create({ toJSON: () => id }), row),
+    { id: 1, url: '/' },
+  ],
   ['loads a row for a second schema', type('number').pipe(() => row, Id), 1, id],
 ])('the caller gets no undeclared field from a pipe that %s', async (_name, schema, value, expected) => {
   const { result, item } = await received(schema, value)
