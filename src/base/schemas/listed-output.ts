@@ -6,6 +6,7 @@ import { recordFor, setField } from '../index-keys.ts'
 import { dataOf, toJsonMethodOf } from '../to-json.ts'
 import { hasObjectPrototype, isLeaf } from '../value-kinds.ts'
 import { branchesOf, type JsonSchema, resolved, typesOf } from './json-schema.ts'
+import { standInOf } from './stand-in.ts'
 import { ARKTYPE, byMatchingMembers, byPassedTests, CLASS } from './union-members.ts'
 
 export type Filter = (value: unknown) => unknown
@@ -92,7 +93,7 @@ function createFilter(schemas: readonly (JsonSchema | undefined)[], scope: Scope
     // A pipe that spreads a model also gets the fields that its `toJSON` hides.
     if (sent === given && keptFields(given, fieldsFor(given), names) === given) return given
     // A schema reads the fields of a model, but its `toJSON` decides what is sent.
-    return Object.setPrototypeOf(keptFields(given, fieldsFor(given), names, {}), { toJSON: () => sent })
+    return standInOf(keptFields(given, fieldsFor(given), names, {}), sent)
   }
 }
 

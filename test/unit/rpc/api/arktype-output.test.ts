@@ -138,6 +138,34 @@ it.each<[string, StandardSchemaV1, unknown, unknown]>([
   expect([result, item]).toEqual([expected, expected])
 })
 
+const User = type({ 'email?': 'string', address: { street: 'string' } })
+const userModel = (): object =>
+  modelOf((fields) => fields, { email: 'ada@example.com', address: { street: 'Main', code: 1 }, pin: '0000' })
+
+it.each<[string, (user: typeof User.infer) => unknown]>([
+  ['masks a field', (user) => Object.assign(user, { email: '***' })],
+  ['deletes a field', (user) => Reflect.deleteProperty(user, 'email')],
+  ['masks a nested field', (user) => Object.assign(user.address, { street: '***' })],
+])('a call fails if a pipe %s of a model in place, and the remedy sends the change', async (_name, change) => {
+  const piped = User.pipe((user) => {
+    change(user)
+    return user
+  })
+  await expect(received(piped, userModel())).rejects.toThrow(/changed a model.*\.pipe\(fn\)\.to\(/)
+  const { result } = await received(piped.to(User), userModel())
+  const expected = { email: 'ada@example.com', address: { street: 'Main' } }
+  change(expected)
+  expect(result).toEqual(expected)
+})
+
+it('a pipe can put an unchanged model into its result', async () => {
+  const { result } = await received(
+    User.pipe((user) => ({ user })),
+    userModel(),
+  )
+  expect(result).toEqual({ user: { email: 'ada@example.com', address: { street: 'Main' } } })
+})
+
 const Parsed = type({ id: 'string.numeric.parse' }).to({ id: 'number', 'name?': 'string' })
 const [unparsed, parsed] = [
   { ...row, id: '1', name: 'a' },
