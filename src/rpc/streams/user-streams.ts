@@ -123,8 +123,8 @@ const ALREADY_READ = 'another call has already read it'
 const CLOSED_EARLY = 'it was closed before this call could read it'
 const STARTED_EARLY =
   'a listener, a pipe or a loop had taken data from it before shoal received it ' +
-  '(await nothing after you add a listener or create a readline interface, ' +
-  'or pipe it into a PassThrough to send only the rest, with objectMode for objects)'
+  '(await nothing after you add a listener, or send only the rest ' +
+  'with pipeline(stream, new PassThrough(), () => {}), and set objectMode for objects)'
 const OVERFLOWED = 'it emitted more than the 1 MiB or 1,024 objects that shoal buffers while no call reads it'
 const DISCARDED = 'the rest of the file was discarded after a call had received it: to read it twice, copy it first'
 const CANNOT_PAUSE =

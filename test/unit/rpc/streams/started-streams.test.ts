@@ -1,11 +1,11 @@
 /** Streams from which another reader has taken data before shoal receives them. */
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { Duplex, PassThrough, Readable, Transform } from 'node:stream'
+import { Duplex, PassThrough, pipeline, Readable, Transform } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createTestNetwork, type TestNetwork } from '../../../../src/testing/index.ts'
 
-const REMEDY = /had taken data from it.*pipe it into a PassThrough/
+const REMEDY = /had taken data from it.*pipeline\(stream, new PassThrough/
 
 let net: TestNetwork
 beforeEach(() => {
@@ -72,6 +72,19 @@ describe.each(['local', 'remote'])('with a %s handler', (place) => {
         return file
       })
       await expect(net.run(textOf(caller.streamCb('files', 'download', [])))).rejects.toThrow(REMEDY)
+    })
+
+    it('the remedy sends the rest of a stream, and its error', async () => {
+      const { caller } = await start(async () => {
+        const file = openFile(objectMode).on('data', () => {})
+        await once(file, 'data')
+        void net.sleep(10).then(() => file.push('rest'))
+        void net.sleep(20).then(() => file.destroy(new Error('the disk is gone')))
+        return pipeline(file, new PassThrough({ objectMode }), () => {})
+      })
+      const items = caller.streamCb('files', 'download', [])
+      expect(Buffer.from((await net.run(items.next())).value as string).toString()).toBe('rest')
+      await expect(net.run(items.next())).rejects.toThrow('the disk is gone')
     })
 
     it('an upload is whole if its listener was added just before the call', async () => {
@@ -184,32 +197,10 @@ describe.each(['local', 'remote'])('with a %s handler', (place) => {
     expect(await upload(socket.end())).toBe(' end')
   })
 
-  describe('an upload of a readline interface', () => {
-    function openLines() {
-      const input = openFile()
-      input.push('\n')
-      return { input, lines: createInterface({ input }) }
-    }
-
-    it('fails if it has emitted a line', async () => {
-      const { upload } = await start()
-      const { input, lines } = openLines()
-      await once(lines, 'line')
-      await expect(upload(input, lines)).rejects.toThrow(REMEDY)
-    })
-
-    it('is whole if it was created just before the call', async () => {
-      const { upload } = await start()
-      const { input, lines } = openLines()
-      expect(await upload(input, lines)).toBe('start end')
-    })
-
-    it('is whole if its iterator has buffered the emitted lines', async () => {
-      const { upload } = await start()
-      const { input, lines } = openLines()
-      lines[Symbol.asyncIterator]()
-      await once(lines, 'line')
-      expect(await upload(input, lines)).toBe('start end')
-    })
+  it('a new readline interface gets the later lines of a feed that has another reader', async () => {
+    const { upload } = await start()
+    const input = openFile().on('data', () => {})
+    await once(input, 'data')
+    expect(await upload(input, createInterface({ input }))).toBe(' end')
   })
 })
