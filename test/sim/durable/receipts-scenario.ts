@@ -19,6 +19,8 @@ const EARLY_MOVES: SourceEdit = { file: 'keyed/book/book.ts', from: 'MOVE_AT = 3
 const ROUNDS = 5
 const STEPS_PER_ROUND = 40
 const SKEW_MAX_MS = 5_000
+/** The longest time for which a query or its answer travels. */
+const TRAVEL_MAX_MS = 400
 /** The values of `rememberFor`. */
 const LIFETIMES: readonly (number | undefined)[] = [60_000, 3_600_000, undefined]
 /** The receipts of the last key get a shortened key, which is cut in the middle of a surrogate pair. */
@@ -114,6 +116,8 @@ class Scenario {
       await net.advance(7_000)
       this.#hasFaults = false
       this.#world.check(this.#pendingCalls === 0, 'every call is answered', `${this.#pendingCalls} calls hang`)
+      // A background query that is about to fail can still be running, and a call would share it.
+      await net.advance(2 * TRAVEL_MAX_MS)
       for (let id = 0; id < this.#idCount; id++) await net.run(this.#call(id))
       this.#checkDecisions()
       if (!this.#lifetimes.includes(undefined)) await this.#checkExpiry()
@@ -227,7 +231,7 @@ class Scenario {
   /** A query can throw before its effect, after its effect, or with an effect that comes later. */
   async #query<Result>(life: Owner['life'], execute: () => Result): Promise<Result> {
     const [world, net] = [this.#world, this.#net]
-    const travel = () => net.sleep(this.#hasFaults ? world.upTo(world.pick([1, 1, 5, 5, 5, 30, 30, 400])) : 0)
+    const travel = () => net.sleep(this.#hasFaults ? world.upTo(world.pick([1, 1, 5, 5, 5, 30, 30, TRAVEL_MAX_MS])) : 0)
     const fails = this.#hasFaults && world.chance(this.#failureRate) && world.pick(['before', 'after', 'late'])
     await travel()
     if (life.isOver) return never()
