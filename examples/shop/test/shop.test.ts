@@ -7,7 +7,7 @@ import { startCart } from '../src/cart.js'
 import { reviewCarts } from '../src/cart-review.js'
 import { startCatalog } from '../src/catalog.js'
 import { startCheckout } from '../src/checkout.js'
-import { Checkout, Database, Frontend } from '../src/contracts.js'
+import { Cart, Checkout, Database, Frontend } from '../src/contracts.js'
 import { startFrontend } from '../src/frontend.js'
 import { type Mail, startMailer } from '../src/mailer.js'
 import { startOutboxRelay } from '../src/outbox.js'
@@ -154,23 +154,24 @@ test('the sales report is written on schedule, and running it again changes noth
   assert.deepEqual(await withSales(), expected)
 })
 
-test('a checkout overtakes a batch job with low priority', async (t) => {
-  const { net, jobs, shop } = await openShop(t)
+test('a cart read and a checkout overtake a batch job with low priority', async (t) => {
+  const { net, web, jobs, shop } = await openShop(t)
   const job = reviewCarts(jobs, 1_000)
   await net.advance(2_000)
   const startedAt = net.now()
+  await net.run(web.stub(Cart).get({ user: 'ada' }))
   await net.run(shop.order(ADA))
   const ms = net.now() - startedAt
-  assert.ok(ms < 500, `the checkout took ${ms} ms`)
+  assert.ok(ms < 500, `the calls took ${ms} ms`)
   assert.deepEqual(await net.run(job), { reviewed: 1_000, failed: 0 })
 })
 
-test('a checkout fails behind a batch job with normal priority', async (t) => {
-  const { net, jobs, shop } = await openShop(t)
-  const job = reviewCarts(jobs, 600, 'normal')
+test('a cart read fails behind a batch job with normal priority', async (t) => {
+  const { net, web, jobs } = await openShop(t)
+  const job = reviewCarts(jobs, 2_000, 'normal')
   await net.advance(2_000)
-  await assert.rejects(net.run(shop.order(ADA)), /deadline/i)
-  assert.deepEqual(await net.run(job), { reviewed: 600, failed: 0 })
+  await assert.rejects(net.run(web.stub(Cart).get({ user: 'ada' })), /deadline/i)
+  assert.deepEqual(await net.run(job), { reviewed: 2_000, failed: 0 })
 })
 
 test('an order with an oversized mail address is rejected', async (t) => {
