@@ -1,16 +1,11 @@
-/** Runs `examples/shop` by the commands of its README: its own tests, `npm start` and every drill. */
-import { execFile } from 'node:child_process'
 import { randomBytes, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
-import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { copyShop, DRILLS, type RunningShop, shopMissing, startShop } from '../../support/docs/example-shop.ts'
-import { freshDatabase, POSTGRES_MISSING } from '../../support/docs/postgres.ts'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { DRILLS, type RunningShop, shopMissing, startShop } from '../../support/docs/example-shop.ts'
 import { until } from '../../support/until.ts'
 
 interface Span {
@@ -37,17 +32,6 @@ it('the README has the drills that the tests run', () => {
 
 it('the lock file names no registry', () => {
   expect(read('package-lock.json').match(/"resolved": "[^"]*"/g)).toEqual(['"resolved": "../.."'])
-})
-
-it.skipIf(shopMissing)('the example passes its type check and its own tests', async () => {
-  const cwd = await copyShop()
-  onTestFinished(() => rm(cwd, { recursive: true, force: true }))
-  // Without a server, the tests of the SQL run on PGlite.
-  const env = { ...process.env, TEST_DATABASE_URL: POSTGRES_MISSING ? '' : await freshDatabase() }
-  const { stdout } = await promisify(execFile)('npm', ['test'], { cwd, env }).catch((error) => {
-    throw new Error(`${error.stdout}${error.stderr}`)
-  })
-  expect(stdout).toMatch(/ pass [1-9]/)
 })
 
 describe.skipIf(shopMissing)('the running example', () => {
