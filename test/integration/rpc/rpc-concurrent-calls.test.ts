@@ -97,7 +97,9 @@ describe.each([
       const all = Array.from({ length: 10_000 }, (_, i) => caller.calls.callCb('s', 'later', [i], { timeout }))
       expect(await Promise.all(all)).toEqual(all.map((_, i) => i))
       expect(callee.stats().handlers.inFlight).toBe(0)
-      const { 'late-credit': _late, ...drops } = callee.stats().server.drops
+      // Healthy traffic can cause these two: credit that crosses the end of its stream, and a stream's ping that arrives
+      // while the replies fill the socket.
+      const { 'late-credit': _late, 'pongs-unread': _unread, ...drops } = callee.stats().server.drops
       expect(drops).toEqual({})
     } finally {
       await Promise.all([caller.close(), callee.close()])

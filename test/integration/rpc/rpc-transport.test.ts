@@ -277,7 +277,9 @@ describe('a callee whose calls finish together and exceed unsentBytesMax', () =>
     await dispatcher.until(() => dispatcher.arrived.length === 30)
     for (const { settle } of [...dispatcher.arrived]) settle({ ok: true, value: 'x'.repeat(1_000_000) })
     for (const value of await Promise.all(calls)) expect(value).toHaveLength(1_000_000)
-    expect(server.stats().drops).toEqual({})
+    // On a slow machine, the caller's keepalive ping can arrive while the replies fill the socket.
+    const { 'pongs-unread': _unread, ...drops } = server.stats().drops
+    expect(drops).toEqual({})
   })
 })
 
