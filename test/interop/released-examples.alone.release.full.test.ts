@@ -1,5 +1,5 @@
 /**
- * Takes the shop, the auction and the Nest example of the latest release, applies only the upgrade steps of the changelog,
+ * Takes the shop, the auction and the Nest example of the released manual, applies only the upgrade steps of the changelog,
  * and deploys them to the built package and back, one process at a time and under load. No request may fail.
  */
 import { execFileSync } from 'node:child_process'

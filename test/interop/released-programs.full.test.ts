@@ -1,4 +1,4 @@
-/** The programs of the latest release's manual compile and run with the built package, once they follow the upgrade steps. */
+/** The programs of the released manual compile and run with the built package, once they follow the upgrade steps. */
 import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { mkdir, symlink, writeFile } from 'node:fs/promises'

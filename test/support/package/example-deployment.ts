@@ -1,4 +1,4 @@
-/** Installs the examples of the latest release with a version of shoal, and replaces their processes one at a time under load. */
+/** Installs the examples of the released manual with a version of shoal, and replaces their processes one at a time under load. */
 import { type ChildProcess, execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises'

@@ -1,10 +1,10 @@
-/** Extracts the manual and the examples of the latest release from the git history, and applies the upgrade steps to them. */
+/** Extracts the manual and the examples of a release from the git history, and applies the upgrade steps to them. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { cp, mkdir, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { commitOf, LATEST_RELEASE } from '../../../harness/releases.ts'
+import { commitOf } from '../../../harness/releases.ts'
 
 interface Edit {
   /** The upgrade step in `CHANGELOG.md` that asks for this edit. */
@@ -15,7 +15,8 @@ interface Edit {
   readonly to: string
 }
 
-export const RELEASE: string = LATEST_RELEASE
+/** The release whose programs `docs/stability.md` promises to keep working. */
+export const RELEASE = '2.0.0'
 /** All changes that the programs need. An edit without an upgrade step would hide a break. */
 const EDITS: readonly Edit[] = [
   {
